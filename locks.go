@@ -112,7 +112,7 @@ func (s *side) Name() string { return s.lock.Name }
 
 func (s *side) Lock(ctx context.Context) (*Lease, error) {
 	l := &Lease{}
-	held, err := s.lock.Lock(ctx, l.end, func(behind bool) error { return waitsForItself(ctx, s, behind) })
+	held, err := s.lock.Acquire(ctx, l.end, func(behind bool) error { return waitsForItself(ctx, s, behind) })
 	if err != nil {
 		return nil, err
 	}
@@ -122,7 +122,7 @@ func (s *side) Lock(ctx context.Context) (*Lease, error) {
 
 func (s *side) TryLock(ctx context.Context) (*Lease, error) {
 	l := &Lease{}
-	held, err := s.lock.TryLock(ctx, l.end)
+	held, err := s.lock.Acquire(ctx, l.end, nil)
 	if err != nil {
 		return nil, err
 	}

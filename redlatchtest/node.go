@@ -7,6 +7,7 @@ import (
 	"errors"
 	"regexp"
 	"strconv"
+	"strings"
 	"sync"
 	"time"
 
@@ -181,7 +182,7 @@ func (n *Node) count(command []string) {
 		purpose = "acquire"
 	case "EVAL":
 		if files := heading.FindAllStringSubmatch(command[1], -1); files != nil {
-			purpose = files[len(files)-1][1]
+			purpose = strings.Replace(files[len(files)-1][1], "drop", "release", 1) // drop gives a mutex back that nobody waits for
 		}
 		sum := sha1.Sum([]byte(command[1]))
 		n.purposes[hex.EncodeToString(sum[:])] = purpose

@@ -3,10 +3,12 @@ package cluster
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"sync"
 	"time"
 
+	"github.com/redlatch/redlatch/core"
 	"github.com/redlatch/redlatch/internal/script"
 )
 
@@ -17,15 +19,17 @@ import (
 // every script may run twice.
 //
 // If many callers wrote at once, they would keep both sides busy. So a batcher allows a server few writes at a time.
-// Later calls wait, and all go together when one of the writes has been answered (together.go): no call waits for
-// a timer, and a single caller does not wait at all.
+// Later calls wait, and all go together when one of the writes has been answered: no call waits for a timer, and a single
+// caller does not wait at all. They are one pipeline, in which each command has the keys of one lock only: a proxy that spreads keys
+// over several servers sends each command to the server of its first key.
 
-// ErrSlow says that a call has not been answered as soon as usual, or was not made since another one
-// was late. Make it again by [Node.Run].
-var ErrSlow = errors.New("slow")
-
-// ErrLeft says that a call was not made, since its caller left before.
-var ErrLeft = errors.New("not asked before the caller left")
+var (
+	// ErrSlow says that a call has not been answered as soon as usual, or was not made since another one
+	// was late. Make it again by [Node.Run].
+	ErrSlow = errors.New("slow")
+	// ErrLeft says that a call was not made, since its caller left before.
+	ErrLeft = errors.New("not asked before the caller left")
+)
 
 // maxTogether is how many calls go together.
 const maxTogether = 64
@@ -34,58 +38,48 @@ const maxTogether = 64
 // many calls cost nobody anything, and waiting would.
 const writePause = 100 * time.Microsecond
 
+// batchers has a batcher for each server that a node has had: it may be a cluster.
+type batchers struct {
+	mu sync.Mutex
+	of map[string]*batcher // by route
+}
+
 // A batcher sends the calls to one server.
 type batcher struct {
 	writes  int
 	waiting []*request
 }
 
-// batchers has one for each server that a node has had: it may be a cluster.
-type batchers struct {
-	mu sync.Mutex
-	of map[string]*batcher // by route
-}
-
-// leave takes a call back that waits, and reports whether it still did.
-func (l *batchers) leave(from *batcher, r *request) bool {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	i := slices.Index(from.waiting, r)
-	if i >= 0 {
-		from.waiting = slices.Delete(from.waiting, i, i+1)
-	}
-	return i >= 0
-}
-
-// IsPrompt reports whether a caller may make a call itself that must be back when ctx ends.
-func (n *Node) IsPrompt(ctx context.Context) bool {
-	deadline, limited := ctx.Deadline()
-	return n.pipeliner != nil && !n.slow.Load() && !n.Failing.Load() &&
-		(!limited || time.Until(deadline) > 2*n.patience())
+// A request is a call that may go together with others.
+type request struct {
+	script.Call
+	comes chan []*request // of capacity 1: nil: the call has been made; else its caller makes all of these
+	reply script.Reply
+	err   error
 }
 
 // RunPromptly is [Node.Run] in the caller's goroutine: it comes back soon, perhaps with [ErrSlow],
 // or with [ErrLeft] when leave is closed before the call was sent.
 func (n *Node) RunPromptly(values context.Context, leave <-chan struct{}, c script.Call) (script.Reply, error) {
-	route, r := n.pipeliner.Route(c.Keys[0]), &request{call: c}
+	all, route, r := &n.batchers, n.pipeliner.Route(c.Key), &request{Call: c}
 	together := []*request{r}
-	n.batchers.mu.Lock()
-	l := n.batchers.of[route]
-	if l == nil {
-		l = &batcher{}
-		n.batchers.of[route] = l
+	all.mu.Lock()
+	b := all.of[route]
+	if b == nil {
+		b = &batcher{}
+		all.of[route] = b
 	}
-	if l.writes < 2+int(n.quickest.Load()/int64(writePause)) {
-		l.writes++
-		n.batchers.mu.Unlock()
+	if b.writes < 2+int(n.Health.quickest.Load()/int64(writePause)) {
+		b.writes++
+		all.mu.Unlock()
 	} else {
 		r.comes = make(chan []*request, 1)
-		l.waiting = append(l.waiting, r)
-		n.batchers.mu.Unlock()
+		b.waiting = append(b.waiting, r)
+		all.mu.Unlock()
 		select {
 		case together = <-r.comes:
 		case <-leave:
-			if n.batchers.leave(l, r) {
+			if all.leave(b, r) {
 				return nil, ErrLeft
 			}
 			together = <-r.comes
@@ -93,7 +87,7 @@ func (n *Node) RunPromptly(values context.Context, leave <-chan struct{}, c scri
 	}
 	if together != nil {
 		n.runAll(values, together)
-		n.landed(l, r.err == ErrSlow)
+		all.landed(b, r.err == ErrSlow)
 		for _, other := range together[1:] {
 			other.comes <- nil
 		}
@@ -101,25 +95,76 @@ func (n *Node) RunPromptly(values context.Context, leave <-chan struct{}, c scri
 	return r.reply, r.err
 }
 
+// leave takes a call back that waits, and reports whether it still did.
+func (all *batchers) leave(b *batcher, r *request) bool {
+	all.mu.Lock()
+	defer all.mu.Unlock()
+	i := slices.Index(b.waiting, r)
+	if i >= 0 {
+		b.waiting = slices.Delete(b.waiting, i, i+1)
+	}
+	return i >= 0
+}
+
 // landed notes that a write has been answered, or that it has not been in time: then nobody
 // knows when the server will answer, and each waiting call goes on by itself.
-func (n *Node) landed(l *batcher, late bool) {
-	n.batchers.mu.Lock()
-	defer n.batchers.mu.Unlock()
-	if late {
-		for _, r := range l.waiting {
-			r.err = ErrSlow
-			r.comes <- nil
-		}
-		l.waiting = nil
-	}
-	if len(l.waiting) > 0 {
-		count := min(len(l.waiting), maxTogether)
-		together := l.waiting[:count:count]
-		l.waiting = l.waiting[count:]
-		together[0].comes <- together
+func (all *batchers) landed(b *batcher, late bool) {
+	all.mu.Lock()
+	defer all.mu.Unlock()
+	if count := min(len(b.waiting), maxTogether); count > 0 && !late {
+		b.waiting[0].comes <- b.waiting[:count:count]
+		b.waiting = b.waiting[count:]
 		return
 	}
-	l.waiting = nil
-	l.writes--
+	for _, r := range b.waiting {
+		r.err = ErrSlow
+		r.comes <- nil
+	}
+	b.waiting = nil
+	b.writes--
+}
+
+// runAll makes the calls to one server as one pipeline, which ends soon. The context is a new one, since a
+// client may read it after the call has returned. If the server does not know their script, the first call is sent alone, with the
+// source, and the others go together again.
+func (n *Node) runAll(values context.Context, requests []*request) {
+	patience := n.Health.patience()
+	ctx := &CallContext{Context: n.prompt.after(patience, patience/4), Values: values, early: true}
+	for len(requests) > 0 {
+		commands := slices.Clip(requests[0].Commands)
+		for _, r := range requests[1:] {
+			commands = append(commands, r.Commands...)
+		}
+		sent := n.set.Mono()
+		replies, err := n.pipeline(ctx, commands)
+		var unknown []*request
+		for _, r := range requests {
+			if r.err = err; err == nil {
+				r.reply, r.err = r.Read(replies[:len(r.Commands)])
+				replies = replies[len(r.Commands):]
+			}
+			switch {
+			case r.err == nil:
+				n.Health.learn(sent, r.reply.Time())
+			case errors.Is(r.err, core.ErrNoScript):
+				unknown = append(unknown, r)
+			default:
+				r.err = n.Health.failed(ctx, sent, r.err)
+			}
+		}
+		if requests = unknown; len(unknown) > 0 {
+			unknown[0].reply, unknown[0].err = n.eval(ctx, unknown[0].Call)
+			requests = unknown[1:]
+		}
+	}
+}
+
+// pipeline sends commands.
+func (n *Node) pipeline(ctx context.Context, commands [][]string) (replies []any, err error) {
+	defer recovered(&err)
+	replies, err = n.pipeliner.Pipeline(ctx, commands)
+	if err == nil && len(replies) != len(commands) {
+		err = fmt.Errorf("the Scripter returned %d replies to %d commands", len(replies), len(commands))
+	}
+	return replies, err
 }

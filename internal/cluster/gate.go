@@ -4,7 +4,8 @@ import (
 	"container/list"
 	"context"
 	"sync"
-	"time"
+
+	"github.com/redlatch/redlatch/internal/quorum"
 )
 
 // maxUnderWay is how many attempts of a set, and how many other calls to one node, are
@@ -26,32 +27,34 @@ const minUnderWay = 16
 // slowly more while they are in time. An attempt whose caller left before it was decided costs the nodes as much: with each
 // of these a few less go at a time, and others wait here, where it costs nobody anything if they leave.
 type gate struct {
+	set *Set
+
 	mu      sync.Mutex
 	inside  int
 	waiting list.List // of *turn
 
-	room     int       // how many go at a time
-	narrowed time.Time // when that was last decided
-	inTime   int       // attempts since room was last changed
+	room     int         // how many go at a time
+	narrowed quorum.Time // when that was last decided
+	inTime   int         // attempts since room was last changed
 }
 
 // turn is the place of a caller that waits at the gate.
 type turn struct {
-	since time.Time
+	since quorum.Time
 	comes chan error // of capacity 1: nil lets it in
 }
 
-// Enter returns true when the caller is in; [gate.Leave] must follow. It returns false if ctx or
-// done ends first, and how many were before the caller when it came; or if the caller is
+// Enter returns true when the caller is in; [gate.Leave] must follow. It returns false if ctx ends
+// or the set is closed first, and how many were before the caller when it came; or if the caller is
 // told what it would meet.
-func (g *gate) Enter(ctx context.Context, done <-chan struct{}) (before int, told error, in bool) {
+func (g *gate) Enter(ctx context.Context) (before int, told error, in bool) {
 	g.mu.Lock()
 	if g.inside < g.room {
 		g.inside++
 		g.mu.Unlock()
 		return 0, nil, true
 	}
-	turn := &turn{time.Now(), make(chan error, 1)}
+	turn := &turn{g.set.Mono(), make(chan error, 1)}
 	before = g.inside + g.waiting.Len()
 	place := g.waiting.PushBack(turn)
 	g.mu.Unlock()
@@ -59,7 +62,7 @@ func (g *gate) Enter(ctx context.Context, done <-chan struct{}) (before int, tol
 	case told = <-turn.comes:
 		return before, told, told == nil
 	case <-ctx.Done():
-	case <-done:
+	case <-g.set.Calls.Closed:
 	}
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -74,12 +77,12 @@ func (g *gate) Enter(ctx context.Context, done <-chan struct{}) (before int, tol
 
 // Tell tells every caller what it would meet, if it has waited since an attempt began that none of the nodes has answered.
 // So nodes that hang fail all of these callers together, and not so many at a time.
-func (g *gate) Tell(began time.Time, met error) {
+func (g *gate) Tell(began quorum.Time, met error) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	for e := g.waiting.Front(); e != nil; {
 		t, next := e.Value.(*turn), e.Next()
-		if !t.since.After(began) {
+		if t.since <= began {
 			g.waiting.Remove(e)
 			t.comes <- met
 		}
@@ -88,11 +91,11 @@ func (g *gate) Tell(began time.Time, met error) {
 }
 
 // Leave lets the next one in. late says that the window of the attempt, which began then, was too short; wasted that its caller left.
-func (g *gate) Leave(began time.Time, late, wasted bool) {
+func (g *gate) Leave(began quorum.Time, late, wasted bool) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if g.inTime++; late && began.After(g.narrowed) { // attempts from before it say nothing about now
-		g.room, g.narrowed, g.inTime = minUnderWay, time.Now(), 0
+	if g.inTime++; late && began > g.narrowed { // attempts from before it say nothing about now
+		g.room, g.narrowed, g.inTime = minUnderWay, g.set.Mono(), 0
 	} else if wasted {
 		g.room, g.inTime = max(g.room-g.room/16, minUnderWay), 0
 	} else if !late && g.room < maxUnderWay && g.inTime > g.room/4 {

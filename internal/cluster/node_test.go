@@ -42,7 +42,7 @@ func TestForgottenConnections(t *testing.T) {
 		t.Run(fmt.Sprint("punctual: ", punctual), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				f := &forgetful{punctual: punctual}
-				set, err := New([]core.Scripter{f}, Options{Expiry: 30 * time.Second, MinValidity: 27 * time.Second})
+				set, err := New([]core.Scripter{f}, Options{Expiry: 30 * time.Second, MinValidity: 27 * time.Second}, nobody{})
 				if err != nil {
 					t.Fatal(err)
 				}
@@ -54,9 +54,8 @@ func TestForgottenConnections(t *testing.T) {
 					f.connections.Store(0)
 					var strays atomic.Bool
 					began := time.Now()
-					ctx := set.Limited(began, context.Background(), nil)
-					ctx.Strays = &strays
-					_, err := set.Nodes[0].Run(&ctx, script.Call{Script: script.New("return 1"), Keys: []string{"k"}})
+					ctx := &CallContext{Context: set.Window(), Values: context.Background(), Strays: &strays}
+					_, err := set.Nodes[0].Run(ctx, script.New("return 1").Call([]string{"k"}))
 					if took := time.Since(began); !errors.Is(err, want) || took < least || took > most {
 						t.Errorf("got %v after %v, want %v after %v to %v", err, took, want, least, most)
 					}

@@ -26,23 +26,18 @@ type observer struct {
 	mu     sync.Mutex // comes after all others
 	events []observe.Event
 	missed int           // events, since the last that was kept
-	busy   bool          // the goroutine is there
-	still  chan struct{} // closed when it has ended; nil: nobody waits for that
+	still  chan struct{} // closed when the goroutine has ended; nil: it is not there
 
 	now      []observe.Event // that the goroutine has taken; its own
 	panicked bool
 }
 
-// Observed reports whether anybody wants to be told of events.
-func (s *Set) Observed() bool { return s.observer.tell != nil }
+// Exists reports whether anybody wants to be told of events.
+func (o *observer) Exists() bool { return o.tell != nil }
 
 // Tell tells the observer of an event, and reports whether it will know. If too many events wait already it
 // will not, unless it must: since it knows what has begun, it is told how that ends.
-func (s *Set) Tell(e observe.Event, must bool) bool {
-	o := &s.observer
-	if o.tell == nil {
-		return false
-	}
+func (o *observer) Tell(e observe.Event, must bool) bool {
 	e.Time = time.Now()
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -55,8 +50,8 @@ func (s *Set) Tell(e observe.Event, must bool) bool {
 		o.missed = 0
 	}
 	o.events = append(o.events, e)
-	if !o.busy {
-		o.busy = true
+	if o.still == nil {
+		o.still = make(chan struct{})
 		time.AfterFunc(breath, o.work)
 	}
 	return true
@@ -84,13 +79,10 @@ func (o *observer) take() bool {
 	defer o.mu.Unlock()
 	o.now, o.events = o.events, nil
 	if len(o.now) == 0 {
-		o.busy = false
-		if o.still != nil {
-			close(o.still)
-			o.still = nil
-		}
+		close(o.still)
+		o.still = nil
 	}
-	return o.busy
+	return len(o.now) > 0
 }
 
 func (o *observer) call(e observe.Event) {
@@ -107,44 +99,18 @@ func (o *observer) call(e observe.Event) {
 // await returns when the observer has been told all there is, or ctx ends.
 func (o *observer) await(ctx context.Context) {
 	o.mu.Lock()
-	if o.busy && o.still == nil {
-		o.still = make(chan struct{})
-	}
 	still := o.still
 	o.mu.Unlock()
-	if still == nil {
-		return
-	}
-	select {
-	case <-still:
-	case <-ctx.Done():
+	if still != nil {
+		await(ctx, still)
 	}
 }
 
-// tellState tells whether the node is failing, and why, if the observer knows it otherwise: it may be failing and
-// not again by the time that this is told.
-func (n *Node) tellState(err error) {
-	if !n.Set.Observed() {
-		return
-	}
-	e := observe.Event{Kind: observe.NodeLost, Node: n.index, Addr: n.addr(), Err: err}
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	switch failing := n.Failing.Load(); {
-	case failing && err != nil && n.lost.IsZero() && !n.Set.IsClosed() && n.Set.Tell(e, false): // Close ends calls
-		n.lost = time.Now()
-	case !failing && !n.lost.IsZero():
-		e.Kind, e.Err, e.Took = observe.NodeFound, nil, time.Since(n.lost)
-		n.Set.Tell(e, true)
-		n.lost = time.Time{}
-	}
-}
-
-// Tell is [Set.Tell] for an event about this node.
+// Tell tells the observer of an event about this node.
 func (n *Node) Tell(e observe.Event, must bool) bool {
-	if !n.Set.Observed() {
+	if !n.set.Observer.Exists() {
 		return false
 	}
 	e.Node, e.Addr = n.index, n.addr()
-	return n.Set.Tell(e, must)
+	return n.set.Observer.Tell(e, must)
 }

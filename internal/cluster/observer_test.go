@@ -15,7 +15,7 @@ import (
 
 func observed(t *testing.T, f func(observe.Event)) *Set {
 	t.Helper()
-	s, err := New([]core.Scripter{&none{}}, Options{Observer: f})
+	s, err := New([]core.Scripter{&none{}}, Options{Observer: f}, nobody{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -39,16 +39,16 @@ func TestObserverThatIsTooSlow(t *testing.T) {
 				missed += e.Count
 			}
 		})
-		s.Tell(observe.Event{Kind: observe.Called}, false) // so that the last event that is kept is a begin
+		s.Observer.Tell(observe.Event{Kind: observe.Called}, false) // so that the last event that is kept is a begin
 		for range 3 * maxEvents {
-			if s.Tell(observe.Event{Kind: observe.Acquired}, false) {
-				s.Tell(observe.Event{Kind: observe.Released}, true)
+			if s.Observer.Tell(observe.Event{Kind: observe.Acquired}, false) {
+				s.Observer.Tell(observe.Event{Kind: observe.Released}, true)
 			}
 		}
 		time.Sleep(time.Second)
 		close(goes)
 		time.Sleep(time.Second)
-		s.Tell(observe.Event{Kind: observe.Called}, false)
+		s.Observer.Tell(observe.Event{Kind: observe.Called}, false)
 		time.Sleep(time.Second)
 		synctest.Wait()
 		if held != 0 || begins < maxEvents/2 || begins+missed != 3*maxEvents {
@@ -75,11 +75,11 @@ func TestObserverThatFails(t *testing.T) {
 			told++
 		})
 		for i := range 6 {
-			s.Tell(observe.Event{Kind: observe.Called, Count: i}, false)
+			s.Observer.Tell(observe.Event{Kind: observe.Called, Count: i}, false)
 		}
 		ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
 		defer cancel()
-		s.observer.await(ctx)
+		s.Observer.await(ctx)
 		if told != 3 || ctx.Err() != nil {
 			t.Errorf("%d of 6 events came through, want the 3 that did not fail", told)
 		}

@@ -18,5 +18,8 @@ type Options struct {
 	Failure func(node int, addr string, err error) error
 }
 
+// Window returns the time that an attempt has, and a node to answer.
+func (o *Options) Window() time.Duration { return o.Expiry - o.MinValidity }
+
 // Drift returns what is taken off a time that nodes count, for clocks that do not run alike.
 func Drift(d time.Duration) time.Duration { return d/100 + 2*time.Millisecond }

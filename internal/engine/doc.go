@@ -1,10 +1,9 @@
 // Package engine takes locks on 1 to N nodes: see docs/how-it-works.md.
 //
 // A [Group] is the node set of a provider, and a [Lock] one lock on it. A call that waits joins the line of this process
-// (line.go), whose front makes a hold (hold.go) and asks its panel of nodes (panel.go, ask.go). A free mutex on one node goes a
-// quicker way (quick.go). What becomes of a hold is decided by package quorum; this package makes its calls (call.go), keeps its
-// time and gives it to callers as leases (lease.go), one after another. Extensions of many leases go together (extend.go), and so
-// many calls ask at a time (gate.go).
+// (line.go), whose front makes a hold (hold.go) and asks its panel of nodes (panel.go, ask.go). What becomes of a hold is decided by
+// package quorum. This package keeps its time, makes its calls from its seat at each node (seat.go, answer.go), and gives it to
+// callers as leases (lease.go, release.go). A free mutex on one node goes a quicker way there and back (quick.go).
 //
 // # Mutexes
 //

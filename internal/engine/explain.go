@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -25,14 +26,6 @@ var (
 	errRemains = errors.New("it refused, probably because of this process's own earlier hold, whose removal is not confirmed yet")
 )
 
-// A verdict says what has kept a call from the lock.
-type verdict bool
-
-const (
-	others verdict = true // stand in the way, for certain: see failure.ErrNotAcquired
-	outage verdict = false
-)
-
 // errorf returns an error of the lock.
 func (l *Lock) errorf(sentinel error, format string, args ...any) error {
 	return failure.Errorf("%w: %s %q: %w", sentinel, l.Named, l.Name, fmt.Errorf(format, args...))
@@ -42,8 +35,6 @@ func (l *Lock) errorf(sentinel error, format string, args ...any) error {
 func (l *Lock) failed(failures error) error {
 	return failure.Errorf("redlatch: %s %q: %w", l.Named, l.Name, failures)
 }
-
-func join(err, more error) error { return failure.Errorf("%w: %w", err, more) }
 
 // closed is the error for a call on a closed provider.
 func (l *Lock) closed() error {
@@ -55,16 +46,17 @@ func (l *Lock) unasked(ctx context.Context) error {
 	return failure.Errorf("redlatch: %s %q: %w %w", l.Named, l.Name, failure.EndOf(ctx), errUnasked)
 }
 
-// says is the error for a call that began then and returns without the lock; place is that in line, -1: none.
-func (l *Lock) says(ctx context.Context, v verdict, failures error, began time.Time, place int) error {
+// says is the error for a call that began then and returns without the lock: because of the nodes' failures or, if there are none,
+// since others stand in the way for certain. place is that in line, -1: none.
+func (l *Lock) says(ctx context.Context, failures error, began quorum.Time, place int) error {
 	refused := fmt.Errorf("%w: %s %q is held or waited for by others", failure.ErrNotAcquired, l.Named, l.Name)
-	waited := time.Since(began).Round(time.Millisecond)
+	waited := l.set.Since(began).Round(time.Millisecond)
 	switch {
-	case ctx.Err() == nil && v == others:
+	case ctx.Err() == nil && failures == nil:
 		return refused
 	case ctx.Err() == nil:
 		return l.failed(failures)
-	case v == outage:
+	case failures != nil:
 		return failure.Errorf("redlatch: %s %q: %w after %v: %w", l.Named, l.Name, failure.EndOf(ctx), waited, failures)
 	case place >= 0:
 		return failure.Errorf("%w: %w after %v, at place %d in line", refused, failure.EndOf(ctx), waited, place+1)
@@ -72,56 +64,40 @@ func (l *Lock) says(ctx context.Context, v verdict, failures error, began time.T
 	return failure.Errorf("%w: %w after %v", refused, failure.EndOf(ctx), waited)
 }
 
-// says is the error for a call that ends with the hold as it is. It is called with mu held.
-func (h *hold) says(ctx context.Context, began time.Time) error {
-	switch {
+// says is the error for a call that ends with the hold as it is.
+func (h *hold) says(ctx context.Context, began quorum.Time) error {
+	l, err, of := h.lock, h.lock.set.ErrNoAnswer, silent
+	switch took := l.set.Since(began); {
 	case h.final != nil:
 		return h.final
 	case h.m.Reason == quorum.Late:
-		late := fmt.Errorf("granted too late: a majority took %v, the window is %v less the drift, %v",
-			time.Since(began).Round(time.Millisecond), h.lock.set.Window, h.lock.set.Drift)
-		return h.lock.says(ctx, outage, h.failures(func(i int) error {
-			if vote, _ := h.m.Vote(i); vote == quorum.Grants {
-				return late
-			}
-			return nil
-		}), began, -1)
+		err = fmt.Errorf("granted too late: a majority took %v, the window is %v less the drift, %v",
+			took.Round(time.Millisecond), l.set.Opt.Window(), time.Duration(l.rules.Drift))
+		of = func(r *quorum.Record) bool { return r.Vote() == quorum.Grants }
 	case h.m.Taken(), ctx.Err() != nil && h.m.Waited():
-		return h.lock.says(ctx, others, nil, began, h.inLine()) // or they had it until now
+		return l.says(ctx, nil, began, h.m.Place()) // or they had it until now
+	case ctx.Err() != nil:
+		err = errLeft
+	case took < l.set.Opt.Window():
+		err = errSoon
 	}
-	silent := h.lock.set.ErrNoAnswer
-	if ctx.Err() != nil {
-		silent = errLeft
-	} else if time.Since(began) < h.lock.set.Window {
-		silent = errSoon
-	}
-	failures := h.missing(silent)
-	if failures == nil { // all have answered, only just
-		failures = h.failures(func(int) error { return errLeft })
-	}
-	return h.lock.says(ctx, outage, failures, began, -1)
+	return l.says(ctx, cmp.Or(h.failures(err, of), h.failures(errLeft, each)), began, -1) // or all have answered, only just
 }
 
-// missing joins the failures of the nodes, silent nodes included.
-func (h *hold) missing(silent error) error {
-	return h.failures(func(i int) error {
-		if vote, _ := h.m.Vote(i); vote == quorum.Silent {
-			return h.lock.nodes[i].Silence(silent)
-		}
-		return nil
-	})
-}
+// silent and each choose nodes.
+func silent(r *quorum.Record) bool { return r.Vote() == quorum.Silent }
+func each(*quorum.Record) bool     { return true }
 
-// failures joins the nodes' failures; silent, if any, is asked for the failure of a node without one.
-func (h *hold) failures(silent func(i int) error) error {
+// failures joins the nodes' failures. A node without one has the failure otherwise, if of chooses it.
+func (h *hold) failures(otherwise error, of func(*quorum.Record) bool) error {
 	var errs []error
-	for i := range h.at {
-		err := h.at[i].err
-		if err == nil && silent != nil {
-			err = silent(i)
+	for i, n := range h.lock.nodes {
+		err := h.seats[i].err
+		if err == nil && otherwise != nil && of(&h.m.On[i]) {
+			err = n.Health.Silence(otherwise)
 		}
 		if err != nil {
-			errs = append(errs, h.lock.nodes[i].Failed(h.lock.explain(err)))
+			errs = append(errs, n.Failed(h.lock.explain(err)))
 		}
 	}
 	return errors.Join(errs...)

@@ -2,7 +2,7 @@ package engine
 
 import (
 	"fmt"
-	"time"
+	"slices"
 
 	"github.com/redlatch/redlatch/internal/cluster"
 	"github.com/redlatch/redlatch/internal/quorum"
@@ -11,58 +11,49 @@ import (
 // A place at the gate is for a call that asks the nodes, until it is decided or stands in line: so many calls of a process
 // ask at a time. Nothing of a call has begun before it is in.
 type place struct {
-	gate *cluster.Set // nil: the call has left
-	from time.Time
+	set  *cluster.Set // nil: the call has left
+	from quorum.Time
 }
 
 // enter waits until the call may ask the nodes.
 func (c *caller) enter() (p place, err error) {
-	l, set := c.lock, c.lock.set
-	before, told, in := set.Gate.Enter(c.ctx, set.Done)
+	l := c.lock
+	before, told, in := l.set.Gate.Enter(c.ctx)
 	switch {
 	case told != nil:
-		return p, l.says(c.ctx, outage, told, c.began, -1)
-	case !in && set.IsClosed():
+		return p, l.says(c.ctx, told, c.began, -1)
+	case !in && l.set.Calls.IsClosed():
 		return p, l.closed()
 	case !in:
 		return p, fmt.Errorf("%w: %d calls of this process were before it", l.unasked(c.ctx), before)
 	}
-	return place{set, time.Now()}, nil
+	return place{l.set, l.set.Mono()}, nil
 }
 
-// leave lets the next call ask. h, if any, is what the call has come to. If too little time was left, few calls go at a
-// time from now on. If too few nodes have answered anybody, the calls that wait would meet the same, and are told. h.mu is
-// held.
+// leave lets the next call ask. h, if any, is what the call has come to, and is locked. If too little time was left, few calls go at a
+// time from now on. If too few nodes have answered anybody, the calls that wait would meet the same, and are told.
 func (p *place) leave(h *hold) {
-	set := p.gate
+	set := p.set
 	if set == nil {
 		return
 	}
-	p.gate = nil
-	over := h != nil && h.m.Phase == quorum.Over && time.Since(p.from) >= set.Window
-	if over && h.m.Reason == quorum.Outage && len(h.at) == len(set.Nodes) && h.silentSince(p.from) {
-		set.Gate.Tell(p.from, h.missing(set.ErrNoAnswer))
+	p.set = nil
+	over := h != nil && h.m.Phase == quorum.Over && set.Since(p.from) >= set.Opt.Window()
+	unheard := over && h.m.Reason == quorum.Outage && len(h.seats) == len(set.Nodes)
+	for i := 0; unheard && i < len(set.Nodes); i++ {
+		vote := h.m.On[i].Vote()
+		unheard = vote == quorum.Grants || vote == quorum.Refuses || !set.Nodes[i].Health.AnsweredSince(p.from)
 	}
-	wasted := h != nil && h.m.Reason == quorum.Left && h.m.Count(quorum.Silent) > len(h.at)-h.m.Quorum()
-	set.Gate.Leave(p.from, over && set.Window < cluster.SilentAfter, wasted)
+	if unheard {
+		set.Gate.Tell(p.from, h.failures(set.ErrNoAnswer, silent))
+	}
+	wasted := h != nil && h.m.Reason == quorum.Left && h.m.Count(quorum.Silent) > len(h.seats)-h.m.Quorum()
+	set.Gate.Leave(p.from, over && set.Opt.Window() < cluster.SilentAfter, wasted)
 }
 
-// letIn lets the next call ask when no node has to answer any more to a call whose caller has left.
-func (h *hold) letIn() {
-	for i := range h.at {
-		if h.m.Awaits(i) {
-			return
-		}
+// leaveAfter is leave for a call whose caller has left, once no node has to answer it any more.
+func (p *place) leaveAfter(h *hold) {
+	if p.set != nil && !slices.ContainsFunc(h.m.On, func(r quorum.Record) bool { return r.Awaits() }) {
+		p.leave(h)
 	}
-	h.in.leave(h)
-}
-
-// silentSince reports whether the nodes that have not answered the hold have answered nothing else since then.
-func (h *hold) silentSince(since time.Time) bool {
-	for i, n := range h.lock.nodes {
-		if vote, _ := h.m.Vote(i); vote != quorum.Grants && vote != quorum.Refuses && n.AnsweredSince(since) {
-			return false
-		}
-	}
-	return true
 }

@@ -1,17 +1,21 @@
 package engine
 
 import (
+	"maps"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/redlatch/redlatch/core"
 	"github.com/redlatch/redlatch/internal/cluster"
+	"github.com/redlatch/redlatch/internal/quorum"
 )
 
 // A Group is the node set of a provider, with the callers of this process that wait for its locks.
 type Group struct {
 	set   *cluster.Set
+	label string // what its ids end with
 	all   *panel
 	first *panel       // of the first node alone
 	heard atomic.Int64 // when the last message came
@@ -22,13 +26,15 @@ type Group struct {
 }
 
 // New returns a group of nodes; the error says what is wrong with them.
-func New(nodes []core.Scripter, opt cluster.Options) (*Group, error) {
-	set, err := cluster.New(nodes, opt)
-	if err != nil {
+func New(nodes []core.Scripter, opt cluster.Options) (g *Group, err error) {
+	g = &Group{lines: map[string]*line{}, holds: map[string]*hold{}}
+	if g.set, err = cluster.New(nodes, opt, g); err != nil {
 		return nil, err
 	}
-	g := &Group{set: set, all: newPanel(set, set.Nodes), first: newPanel(set, set.Nodes[:1]), lines: map[string]*line{}, holds: map[string]*hold{}}
-	set.Hear = g.hear
+	if opt.Label != "-" {
+		g.label = ":" + opt.Label
+	}
+	g.all, g.first = newPanel(g.set, g.set.Nodes), newPanel(g.set, g.set.Nodes[:1])
 	return g, nil
 }
 
@@ -38,14 +44,24 @@ func (g *Group) Close() error { return g.set.Close() }
 // Same reports whether other is of the same nodes.
 func (g *Group) Same(other *Group) bool { return g.set.Same(other.set) }
 
-// hear takes the message that a ticket was called.
-func (g *Group) hear(id string) {
-	g.heard.Store(g.set.Now().Mono)
+// Hear takes the message that a ticket was called.
+func (g *Group) Hear(id string) {
+	g.heard.Store(g.set.Mono())
 	g.mu.Lock()
 	h := g.holds[id]
 	g.mu.Unlock()
 	if h != nil {
-		h.wake(true)
+		h.called(true)
+	}
+}
+
+// Rouse lets all waiters ask, since any of them may have been called.
+func (g *Group) Rouse() {
+	g.mu.Lock()
+	all := slices.Collect(maps.Values(g.holds))
+	g.mu.Unlock()
+	for _, h := range all {
+		h.called(false)
 	}
 }
 
@@ -60,12 +76,17 @@ func (g *Group) enlist(id string, h *hold) {
 	}
 }
 
+// tolerance, and four round trips, is how long after a call its message may come.
+const tolerance = 50 * time.Millisecond
+
 // expectCall renews a node's subscription if it hears nothing: a waiter was called there after since, and no message has
 // come in the time that one takes.
-func (g *Group) expectCall(n *cluster.Node, since int64) {
-	time.AfterFunc(cluster.Tolerance+4*n.RoundTrip(), func() {
-		if g.heard.Load() < since {
-			n.Listener.Deaf()
-		}
-	})
+func (g *Group) expectCall(n *cluster.Node, since quorum.Time) {
+	if g.heard.Load() < since {
+		time.AfterFunc(tolerance+4*n.Health.RoundTrip(), func() {
+			if g.heard.Load() < since {
+				n.Waiters.Deaf()
+			}
+		})
+	}
 }

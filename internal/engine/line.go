@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/redlatch/redlatch/internal/failure"
+	"github.com/redlatch/redlatch/internal/quorum"
 	"github.com/redlatch/redlatch/observe"
 )
 
@@ -40,10 +41,10 @@ type caller struct {
 	ctx     context.Context
 	end     func(cause error) // tells it that its lease has ended
 	mayWait func(behind bool) error
-	began   time.Time
-	waits   time.Time // when the observer was told that it does; zero: it was not
+	began   quorum.Time
+	waits   quorum.Time // when the observer was told that it does; 0: it was not
 
-	turn      chan *Lease // of capacity 1: the lease of the one before it, or nil when it comes to the front
+	turn      chan *Lease // of capacity 1: the lease of the one before it, or nil when it comes to the front; nil: it was there at once
 	front     bool
 	more      bool  // others were behind it then
 	successor bool  // it gets the lock from the one before it
@@ -53,7 +54,9 @@ type caller struct {
 // wait takes the lock, and waits for it.
 func (c *caller) wait() (lease *Lease, err error) {
 	l, g := c.lock, c.lock.Group
-	c.turn = make(chan *Lease, 1)
+	if err := c.mayWait(false); err != nil {
+		return nil, err
+	}
 	g.mu.Lock()
 	ln := g.lines[l.line]
 	if ln == nil {
@@ -64,18 +67,19 @@ func (c *caller) wait() (lease *Lease, err error) {
 	ln.callers = append(ln.callers, c)
 	g.advance(l.line)
 	if !c.front {
+		c.turn = make(chan *Lease, 1)
 		c.tellWaits()
 	}
 	g.mu.Unlock()
 	if behind {
 		err = c.mayWait(true)
 	}
-	if err == nil {
+	if err == nil && c.turn != nil {
 		select {
 		case lease = <-c.turn:
 		case <-c.ctx.Done():
 			err = c.behind()
-		case <-g.set.Done:
+		case <-g.set.Calls.Closed:
 			err = l.closed()
 		}
 	}
@@ -108,11 +112,11 @@ func (c *caller) behind() error {
 	if front != nil {
 		front.mu.Lock()
 		defer front.mu.Unlock()
-		if front.failures(nil) != nil || g.set.Now().Mono-front.came >= int64(g.set.Window) {
+		if front.failures(nil, nil) != nil || g.set.Since(front.came) >= g.set.Opt.Window() {
 			return front.says(c.ctx, c.began)
 		}
 	}
-	return c.lock.says(c.ctx, others, nil, c.began, -1) // callers of this process
+	return c.lock.says(c.ctx, nil, c.began, -1) // callers of this process
 }
 
 // advance lets the front go: one, or the readers up to the next writer. It is called with mu held.
@@ -126,8 +130,9 @@ func (g *Group) advance(key string) {
 			return
 		}
 		if !c.front {
-			c.front, c.more = true, i+1 < len(ln.callers)
-			c.turn <- nil
+			if c.front, c.more = true, i+1 < len(ln.callers); c.turn != nil {
+				c.turn <- nil
+			}
 		}
 	}
 }
@@ -161,10 +166,11 @@ func (g *Group) over(h *hold) {
 	}
 }
 
-// handOn gives a hold to the next caller of this process, if it may have another lease. It is called with mu held.
-func (h *hold) handOn() bool {
-	g := h.lock.Group
-	if h.spare == 0 || !h.lease.check() || h.rest() > 0 || g.set.IsClosed() || h.validity() < g.set.Opt.MinValidity {
+// handOn gives the hold to the next caller of this process, if it may have another lease.
+func (t *Lease) handOn() bool {
+	h, g := t.of, t.of.lock.Group
+	now := g.set.Now()
+	if h.spare == 0 || h.m.Phase != quorum.Held || h.least > now.Mono || g.set.Calls.IsClosed() || h.m.Until.Left(now) < h.m.Least {
 		return false
 	}
 	g.mu.Lock()
@@ -176,8 +182,8 @@ func (h *hold) handOn() bool {
 	c := ln.callers[0]
 	c.successor, ln.callers = true, ln.callers[1:]
 	g.mu.Unlock()
-	h.lease.ended = time.Now()
-	h.lease.close(failure.ErrReleased, observe.Event{Kind: observe.Released})
+	t.ended = now.Mono
+	t.close(failure.ErrReleased, observe.Released, "")
 	h.spare--
 	c.turn <- h.give(c)
 	return true

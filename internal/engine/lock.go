@@ -58,52 +58,37 @@ func (g *Group) Permit(name string, limit int) *Lock {
 // Key tells the lock from others of its kind.
 func (l *Lock) Key() string { return l.like.Keys[0] }
 
-// hold returns what scripts are told of a hold with that id.
-func (l *Lock) hold(id string) script.Hold {
-	h := l.like
-	h.ID = id
-	return h
-}
-
-// TryLock makes one attempt. end is called when the lease ends, before anybody else can have the lock.
-func (l *Lock) TryLock(ctx context.Context, end func(cause error)) (*Lease, error) {
-	c := &caller{lock: l, ctx: ctx, end: end, began: time.Now()}
-	return c.call(func() (*Lease, error) { return c.acquire(false) })
-}
-
-// Lock waits until the lock is held or ctx ends. mayWait returns an error if the call would wait for itself, at the front of the
-// line or behind others.
-func (l *Lock) Lock(ctx context.Context, end func(cause error), mayWait func(behind bool) error) (*Lease, error) {
-	c := &caller{lock: l, ctx: ctx, end: end, mayWait: mayWait, began: time.Now()}
-	return c.call(func() (*Lease, error) {
-		if err := mayWait(false); err != nil {
-			return nil, err
-		}
-		return c.wait()
-	})
-}
-
-// call makes the call, unless it has ended already.
-func (c *caller) call(call func() (*Lease, error)) (lease *Lease, err error) {
-	l := c.lock
+// Acquire makes one attempt if mayWait is nil, and else waits until the lock is held or ctx ends. mayWait returns an error if the call
+// would wait for itself, at the front of the line or behind others. end is called when the lease ends, before anybody else can have
+// the lock.
+func (l *Lock) Acquire(ctx context.Context, end func(cause error), mayWait func(behind bool) error) (lease *Lease, err error) {
+	c := &caller{lock: l, ctx: ctx, end: end, mayWait: mayWait, began: l.set.Mono()}
+	defer l.set.Calls.Ended()
+	if err = l.enter(ctx); err == nil && len(l.nodes) > 1 {
+		err = l.set.SameServer()
+	}
 	switch {
-	case c.ctx.Err() != nil:
-		err = l.unasked(c.ctx)
-	case !l.set.Enter():
-		err = l.closed()
+	case err != nil:
+	case mayWait == nil:
+		lease, err = c.acquire(false)
 	default:
-		defer l.set.Ended()
-		if len(l.nodes) > 1 {
-			err = l.set.SameServer()
-		}
-		if err == nil {
-			lease, err = call()
-		}
+		lease, err = c.wait()
 	}
 	if err != nil {
 		c.tellRefused(err)
 	}
 	return lease, err
+}
+
+// enter counts a call in, and returns an error if it has ended already.
+func (l *Lock) enter(ctx context.Context) error {
+	switch open := l.set.Calls.Enter(); {
+	case ctx.Err() != nil:
+		return l.unasked(ctx)
+	case !open:
+		return l.closed()
+	}
+	return nil
 }
 
 // Available returns how many permits could be had now.

@@ -1,14 +1,15 @@
 package engine
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"reflect"
 	"slices"
 	"sync/atomic"
-	"time"
 
 	"github.com/redlatch/redlatch/core"
+	"github.com/redlatch/redlatch/internal/cluster"
 	"github.com/redlatch/redlatch/internal/failure"
 	"github.com/redlatch/redlatch/internal/script"
 )
@@ -55,7 +56,7 @@ const (
 
 // Ask asks the holders to give the lock back.
 func (l *Lock) Ask(ctx context.Context) error {
-	_, err := l.Everywhere(ctx, l.like.Ask(l.set.HoldersChannel(), pleaseRelease))
+	_, err := l.Everywhere(ctx, l.like.Ask(l.nodes[0].Holders.Channel, pleaseRelease))
 	return err
 }
 
@@ -65,10 +66,11 @@ func (l *Lock) Revoke(ctx context.Context, owner string, now bool) error {
 	if owner == "" {
 		return l.errorf(core.ErrInvalid, "the owner to revoke is empty")
 	}
-	h := l.hold(owner)
+	h := l.like
+	h.ID = owner
 	c := h.Revoke()
 	if now {
-		c = h.Release("", 0, script.Ticket{})
+		c = h.Release(0, "", 0, script.Ticket{})
 	}
 	answers, err := l.Everywhere(ctx, c)
 	if err != nil {
@@ -78,87 +80,61 @@ func (l *Lock) Revoke(ctx context.Context, owner string, now bool) error {
 		return l.errorf(failure.ErrReleased, "%q does not hold it", owner)
 	}
 	// A hint: the holder would find out by itself.
-	_, _ = l.Everywhere(ctx, h.Tell(l.set.HoldersChannel(), lookNow+owner))
+	_, _ = l.Everywhere(ctx, h.Ask(l.nodes[0].Holders.Channel, lookNow))
 	return nil
 }
 
 // Everywhere makes a call on each of the lock's nodes, and returns their answers by the node's index. It returns when all have
-// answered, or when a majority has and the others take longer than answers usually do. The error is for
+// answered, or when it is known whether a majority does and the others take longer than answers usually do. The error is for
 // the caller: a majority has not answered, or nothing was sent.
 func (l *Lock) Everywhere(ctx context.Context, c script.Call) ([]Answer, error) {
-	set := l.set
-	if ctx.Err() != nil {
-		return nil, l.unasked(ctx)
+	began := l.set.Mono()
+	defer l.set.Calls.Ended()
+	if err := l.enter(ctx); err != nil {
+		return nil, err
 	}
-	if !set.Enter() {
-		return nil, l.closed()
-	}
-	defer set.Ended()
-	began := time.Now()
 	gate, err := (&caller{lock: l, ctx: ctx, began: began}).enter()
 	if err != nil {
 		return nil, err
 	}
 	defer gate.leave(nil)
+	limited := &cluster.CallContext{Context: l.set.Window(), Values: ctx, Left: &atomic.Bool{}}
+	defer limited.Left.Store(true)
 
-	type answer struct {
-		Answer
-		node int
-	}
-	came := make(chan answer, len(l.nodes))
-	var left atomic.Bool
-	defer left.Store(true)
-	limited := set.Limited(gate.from, ctx, &left)
-	answers := make([]Answer, len(l.nodes))
+	var m monitor
+	came := make([]Answer, len(l.nodes))
 	for i, n := range l.nodes {
-		answers[i].Err = errLeft
-		ask := n.RunVerified
-		if len(l.nodes) == 1 {
-			ask = n.Run
-		}
 		go func() {
-			reply, err := ask(&limited, c)
-			if err != nil {
-				err = n.Failed(l.explain(err))
-			}
-			came <- answer{Answer{reply, err}, i}
+			reply, err := l.run(n, limited, c)
+			m.mu.Lock()
+			defer m.mu.Unlock()
+			came[i] = Answer{reply, err}
+			m.notify()
 		}()
 	}
-	silent, answered, pending := error(nil), 0, len(l.nodes)
-	var enough <-chan time.Time
-	for pending > 0 && silent == nil {
-		select {
-		case a := <-came:
-			answers[a.node] = a.Answer
-			pending--
-			if a.Err == nil {
-				answered++
-			}
-			if answered == len(l.nodes)/2+1 && enough == nil {
-				timer := time.NewTimer(l.soon())
-				defer timer.Stop()
-				enough = timer.C
-			}
-		case <-enough:
-			silent = errLeft
-		case <-limited.Done():
-			silent = set.ErrNoAnswer
-		case <-ctx.Done():
-			silent = errLeft
-		}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	answered := func(i int) (bool, bool) { return came[i].Reply != nil && came[i].Err == nil, came[i].Err != nil }
+	got, silence := m.await(l.rules.Quorum(), len(came), limited.Done(), ctx.Done(), answered), errLeft
+	if got != open {
+		moment, cancel := context.WithTimeout(limited, l.soon())
+		defer cancel()
+		m.await(len(came), len(came), moment.Done(), ctx.Done(), func(i int) (bool, bool) { return came[i].Reply != nil || came[i].Err != nil, false })
+	} else if ctx.Err() == nil {
+		silence = l.set.ErrNoAnswer
 	}
-	var failures []error
+	answers, failures := slices.Clone(came), []error{}
 	for i, n := range l.nodes {
-		if answers[i].Err == errLeft {
-			answers[i].Err = n.Failed(n.Silence(silent))
+		if done, _ := answered(i); !done {
+			answers[i].Err = n.Failed(l.explain(cmp.Or(came[i].Err, n.Health.Silence(silence))))
+			failures = append(failures, answers[i].Err)
 		}
-		failures = append(failures, answers[i].Err)
 	}
 	switch {
-	case answered > len(l.nodes)/2:
+	case got == reached:
 		return answers, nil
-	case set.IsClosed(): // which has ended the calls' context
+	case l.set.Calls.IsClosed(): // which has ended the calls' context
 		return nil, l.closed()
 	}
-	return nil, l.says(ctx, outage, errors.Join(failures...), began, -1)
+	return nil, l.says(ctx, errors.Join(failures...), began, -1)
 }

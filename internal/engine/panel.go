@@ -7,6 +7,7 @@ import (
 	"github.com/redlatch/redlatch/internal/cluster"
 	"github.com/redlatch/redlatch/internal/quorum"
 	"github.com/redlatch/redlatch/internal/random"
+	"github.com/redlatch/redlatch/internal/script"
 )
 
 // A panel is the nodes that decide about a lock: all of a set, or the first one about a semaphore's permits.
@@ -19,12 +20,20 @@ type panel struct {
 func newPanel(set *cluster.Set, nodes []*cluster.Node) *panel {
 	p := &panel{set: set, nodes: nodes}
 	p.rules = quorum.Rules{
-		Nodes: len(nodes), Expiry: int64(set.Opt.Expiry), Drift: int64(set.Drift), Least: int64(set.Opt.MinValidity),
-		Cadence: int64(set.Opt.ExtensionCadence), Window: int64(set.Window),
+		Nodes: len(nodes), Expiry: int64(set.Opt.Expiry), Drift: int64(cluster.Drift(set.Opt.Expiry)), Least: int64(set.Opt.MinValidity),
+		Cadence: int64(set.Opt.ExtensionCadence), Window: int64(set.Opt.Window()),
 		Moment: func() quorum.Time { return int64(p.trip(4 * time.Millisecond)) }, Soon: func() quorum.Time { return int64(p.soon()) },
 		Sleep: p.sleep, Around: func(d quorum.Time) quorum.Time { return int64(random.Around(time.Duration(d))) },
 	}
 	return p
+}
+
+// run makes a call whose answer counts.
+func (p *panel) run(n *cluster.Node, ctx *cluster.CallContext, c script.Call) (script.Reply, error) {
+	if len(p.nodes) == 1 {
+		return n.Run(ctx, c)
+	}
+	return n.RunVerified(ctx, c)
 }
 
 // way returns how long the answers of the nearest majority take, smoothed: nobody waits for the nodes that are further away. 0: so
@@ -32,7 +41,7 @@ func newPanel(set *cluster.Set, nodes []*cluster.Node) *panel {
 func (p *panel) way() time.Duration {
 	rtts := make([]time.Duration, 0, 8)
 	for _, n := range p.nodes {
-		if rtt := n.RoundTrip(); rtt > 0 {
+		if rtt := n.Health.RoundTrip(); rtt > 0 {
 			rtts = append(rtts, rtt)
 		}
 	}
@@ -61,18 +70,16 @@ const (
 	deafSleep = 200 * time.Millisecond
 )
 
-// sleep returns how long one with that place in line sleeps, if nobody calls.
+// sleep returns how long a waiter with that place in line does not ask a node, if nobody calls.
 func (p *panel) sleep(place int) quorum.Time {
 	opt := &p.set.Opt
 	d := opt.MinBusyWait + random.Below(opt.MaxBusyWait-opt.MinBusyWait+1)
 	// After one message a waiter asks all nodes.
-	switch called := slices.ContainsFunc(p.nodes, func(n *cluster.Node) bool { return n.Listener.Live.Load() }); {
+	switch called := slices.ContainsFunc(p.nodes, func(n *cluster.Node) bool { return n.Waiters.Live.Load() }); {
 	case place < 2 && !called:
 		d = min(d, deafSleep)
-	case !called: // each node is asked after one sleep, and not after one for each
-		d /= time.Duration(len(p.nodes))
-	case place >= 2: // it relies on that
-		d = d / 4 * time.Duration(min(4+place/2, 32))
+	case place >= 2 && called: // it relies on that, and asks one of the nodes after each sleep
+		return int64(min(d/4*time.Duration(min(4+place/2, 32)), maxSleep)) * int64(len(p.nodes))
 	}
 	return int64(min(d, maxSleep))
 }

@@ -1,104 +1,28 @@
 package quorum
 
-// Granted takes the grant of a call that began at t0.
-func (h *Hold) Granted(i int, t0, now Moment, token int64) {
-	s := &h.nodes[i]
-	s.calls--
-	s.creating--
-	if h.Phase == Over { // what the nodes have said is settled
-		h.remains(s, now)
-		return
-	}
-	s.vote, s.tries = Grants, 0
-	if h.Phase == Held && (h.late(now) || t0.Mono < s.heard) {
-		return // the next extension will show it
-	}
-	s.token = max(s.token, token)
-	s.confirmed(t0.Add(h.Expiry - h.Drift))
-	if h.Phase == Held {
-		h.recount(now)
-	} else {
-		s.next = now.Mono // the token may have to be written back
-	}
+// An attempt is what a hold keeps until it is held.
+type attempt struct {
+	Self     int64 // as whom a node names it to others that it refuses
+	ToTheEnd bool  // its successor goes to the end of the lines
+
+	began    Moment // before its first call
+	part     Time   // since when it has some nodes, and no majority; 0: it has none
+	yields   Time   // when it gives them back
+	rounds   int    // how many before it have, in a row
+	renewed  int    // how often grants were too old
+	answered bool   // a majority has, once: nodes that fail from then on are ridden out
 }
 
-// A place that is kept for less than brief was most likely given to a waiter that has not come for it yet.
-const brief = Time(300e6)
+// Taken reports whether so many nodes refuse that the others make no difference.
+func (h *Hold) Taken() bool { return h.Count(Refuses)+h.Count(Apart) > h.spare() }
 
-// Refused takes the refusal of a call that began at t0. by tells the holder from others. left is how long it takes until the lock
-// may be free there, negative: not known.
-func (h *Hold) Refused(i int, t0, now Moment, place int, by int64, left Time) {
-	s := &h.nodes[i]
-	s.calls--
-	s.creating--
-	if !s.joins {
-		s.stands = s.stands && s.stood
-	}
-	if h.Phase == Over {
-		h.remains(s, now)
-		return
-	}
-	s.vote, s.place, s.by, s.tries = Refuses, place, by, 0
-	if h.Phase == Held {
-		s.denied()
-		s.next = now.Mono + h.Around(min(2*(now.Mono-h.held)+h.Moment(), maxRepairPause))
-		return
-	}
-	s.next = now.Mono + h.sleep(place)
-	switch {
-	case left < 0:
-	case left < brief: // that waiter may be dead, and the other nodes wait for it, too
-		s.next = now.Mono + left + 1e6 // not before: the node would say that somebody looks already
-		for j := range h.nodes {
-			if o := &h.nodes[j]; o.vote == Refuses {
-				o.next = min(o.next, now.Mono+left+1e6)
-			}
-		}
-	default:
-		s.next = min(s.next, now.Mono+left+1e6)
-	}
-	if s.called {
-		s.next = now.Mono
-	}
-}
+// Waited reports whether a waiter has waited for others: a majority has answered it, and does not fail now.
+func (h *Hold) Waited() bool { return h.Waits && h.answered && h.Count(Fails) <= h.spare() }
 
-// sleep returns how long a node is not asked whose line one stands in, if nobody calls: one further back asks one of the
-// nodes after each sleep.
-func (h *Hold) sleep(place int) Time {
-	if place < 2 {
-		return h.Sleep(place)
-	}
-	return h.Sleep(place) * Time(h.Nodes)
-}
-
-// Failed takes the failure of an acquire call: it was sent to the node or not, and the node has served it or not, as a
-// server does from which the lock is just being moved. Then no outage ends the call.
-func (h *Hold) Failed(i int, now Moment, sent, served bool) {
-	s := &h.nodes[i]
-	h.answered = h.answered || served
-	s.calls--
-	s.creating--
-	if !sent {
-		s.stands = s.stands && s.stood
-	}
-	if h.Phase == Over {
-		h.remains(s, now)
-		return
-	}
-	s.vote = Fails
-	s.failed(now.Mono + h.Around(h.pause(s)))
-}
-
-// pause is the time after which a node that fails is asked again.
-func (h *Hold) pause(s *record) Time { return min(h.Moment()<<min(s.tries, 8), maxBackoff) }
-
-// Called notes that the ticket was called: a node keeps the place for the hold, for its claim time, and others may.
-func (h *Hold) Called(now Moment) {
-	for i := range h.nodes {
-		if s := &h.nodes[i]; s.vote != Grants && s.vote != Apart {
-			s.called, s.next = true, now.Mono
-		}
-	}
+// GoesFirst reports whether the hold's place is before all who wait, on nodes that refuse it: it is held, or goes first of several
+// that are tried.
+func (h *Hold) GoesFirst() bool {
+	return h.Phase == Held || !h.Waits && h.part != 0 && !h.outranked()
 }
 
 // collect decides about a hold that is not held yet, and returns when to look again.
@@ -109,7 +33,7 @@ func (h *Hold) collect(now Moment) Time {
 	if refuses > 0 && !h.Waits {
 		patience = min(patience, h.Soon()) // others have it, most likely
 	}
-	over := now.Mono - h.began - patience
+	over := now.Mono - h.began.Mono - patience
 	if grants == 0 {
 		h.part = 0
 	}
@@ -120,7 +44,7 @@ func (h *Hold) collect(now Moment) Time {
 		switch {
 		case !ok || until.Left(now) < h.Least:
 			h.renew(now)
-			return never
+			return Never
 		case !settled: // the token is written back while validity is left
 			return until.Mono - h.Least + 1
 		}
@@ -133,11 +57,11 @@ func (h *Hold) collect(now Moment) Time {
 	if split && h.part == 0 {
 		h.part = now.Mono
 	}
-	answers := 2*h.part - h.began + h.Moment() // when the silent nodes have had twice the time that the others took
+	answers := 2*h.part - h.began.Mono + h.Moment() // when the silent nodes have had twice the time that the others took
 	contested := !h.Waits && refuses > spare || split && (silent == 0 || now.Mono >= answers)
 	switch {
 	case contested && grants+silent > 0 && over < 0 && !h.outranked():
-		return h.began + patience
+		return h.began.Mono + patience
 	case contested:
 		h.End(Refused, now)
 	case split:
@@ -149,22 +73,22 @@ func (h *Hold) collect(now Moment) Time {
 	case h.Waits && grants > 0:
 		return h.yield(now)
 	case over < 0:
-		return h.began + patience
+		return h.began.Mono + patience
 	}
-	return never
+	return Never
 }
 
 // outranked reports whether another acquisition goes first, if several that do not wait have some nodes each. The highest number
 // goes first, or whoever has a majority. Each sees the highest, so that one stays, and has the lock when the others have left.
 func (h *Hold) outranked() bool {
-	for i := range h.nodes {
-		by, same := h.nodes[i].by, 0
-		for j := range h.nodes {
-			if s := &h.nodes[j]; s.vote == Refuses && s.by == by {
+	for i := range h.On {
+		by, same := h.On[i].by, 0
+		for j := range h.On {
+			if r := &h.On[j]; r.vote == Refuses && r.by == by {
 				same++
 			}
 		}
-		if h.nodes[i].vote == Refuses && (by > h.Self || same >= h.Quorum()) {
+		if h.On[i].vote == Refuses && (by > h.Self || same >= h.Quorum()) {
 			return true
 		}
 	}
@@ -174,11 +98,11 @@ func (h *Hold) outranked() bool {
 // hold makes it held.
 func (h *Hold) hold(until, now Moment) {
 	h.Phase, h.Until, h.part, h.held = Held, until, 0, now.Mono
-	first := h.Cadence - h.Around(h.Cadence/8) // leases taken together are not extended together
-	for i := range h.nodes {
-		s := &h.nodes[i]
-		if s.next = now.Mono + first; s.vote == Refuses {
-			s.next = now.Mono + h.Moment()
+	first := h.firstExtension(now)
+	for i := range h.On {
+		r := &h.On[i]
+		if r.next = first; r.vote == Refuses {
+			r.next = now.Mono + h.Moment()
 		}
 	}
 }
@@ -191,9 +115,9 @@ func (h *Hold) renew(now Moment) {
 		return
 	}
 	h.Token = 0 // others may have had the lock since
-	for i := range h.nodes {
-		if s := &h.nodes[i]; s.vote == Grants && s.end.Left(now) < h.Least {
-			s.vote, s.next = Silent, now.Mono
+	for i := range h.On {
+		if r := &h.On[i]; r.vote == Grants && r.end.Left(now) < h.Least {
+			r.vote, r.next = Silent, now.Mono
 		}
 	}
 }
@@ -205,14 +129,14 @@ func (h *Hold) settled() bool {
 		return false
 	}
 	have, top := 0, h.Token
-	for i := range h.nodes {
-		if s := &h.nodes[i]; s.vote == Grants && h.Token == 0 {
-			top = max(top, s.token)
+	for i := range h.On {
+		if r := &h.On[i]; r.vote == Grants && h.Token == 0 {
+			top = max(top, r.token)
 		}
 	}
 	h.Token = top // and stays while there is a majority: a grant that comes later must not raise what is being written
-	for i := range h.nodes {
-		if s := &h.nodes[i]; s.vote == Grants && s.token >= h.Token {
+	for i := range h.On {
+		if r := &h.On[i]; r.vote == Grants && r.token >= h.Token {
 			have++
 		}
 	}
@@ -225,14 +149,14 @@ const day = 24 * 3600 * int64(1e6)
 // agreed reports whether the tokens that were granted can be compared. A node whose clock is more than a day ahead gives
 // tokens that the others refuse to store, so it counts as failed where there is a majority without it, or may yet be.
 func (h *Hold) agreed() bool {
-	low, ahead := int64(never), 0
-	for i := range h.nodes {
-		if s := &h.nodes[i]; s.vote == Grants {
-			low = min(low, s.token)
+	low, ahead := int64(Never), 0
+	for i := range h.On {
+		if r := &h.On[i]; r.vote == Grants {
+			low = min(low, r.token)
 		}
 	}
-	for i := range h.nodes {
-		if s := &h.nodes[i]; s.vote == Grants && s.token-low > day {
+	for i := range h.On {
+		if r := &h.On[i]; r.vote == Grants && r.token-low > day {
 			ahead++
 		}
 	}
@@ -242,9 +166,9 @@ func (h *Hold) agreed() bool {
 	if h.Count(Grants)-ahead < h.Quorum() {
 		return h.Count(Silent) == 0
 	}
-	for i := range h.nodes {
-		if s := &h.nodes[i]; s.vote == Grants && s.token-low > day {
-			s.vote, s.next = Fails, never
+	for i := range h.On {
+		if r := &h.On[i]; r.vote == Grants && r.token-low > day {
+			r.vote, r.next = Fails, Never
 		}
 	}
 	return true
@@ -256,17 +180,17 @@ const maxRounds = 2
 
 // yield ends a hold that has some nodes and gets no majority, so that the first in line has them.
 func (h *Hold) yield(now Moment) Time {
-	behind, first := false, never // the earliest question that was granted
-	for i := range h.nodes {
-		if s := &h.nodes[i]; s.vote == Grants {
-			first = min(first, s.asked)
+	behind, first := false, Never // the earliest question that was granted
+	for i := range h.On {
+		if r := &h.On[i]; r.vote == Grants {
+			first = min(first, r.asked)
 		}
 	}
 	if h.part == 0 { // the other answers may take as long as this one
 		h.part, h.yields = now.Mono, now.Mono+now.Mono-first+2*h.Moment()+h.Around(h.Moment()<<min(h.rounds, 4))
 	}
-	for i := range h.nodes {
-		if s := &h.nodes[i]; s.vote == Refuses && s.calls == 0 && s.asked >= first && s.place > 0 {
+	for i := range h.On {
+		if r := &h.On[i]; r.vote == Refuses && r.calls == 0 && r.asked >= first && r.place > 0 {
 			behind = true
 		}
 	}
@@ -275,7 +199,33 @@ func (h *Hold) yield(now Moment) Time {
 	if behind && h.rounds == 0 || now.Mono >= h.yields {
 		h.ToTheEnd = behind && h.rounds >= maxRounds<<min(h.spare(), 1)
 		h.End(Yields, now)
-		return never
+		return Never
 	}
 	return h.yields
+}
+
+// Successor returns the acquisition that waits on in the places of this one, which yields. It has another id, and the release
+// of this one tells each node.
+func (h *Hold) Successor(now Moment) *Hold {
+	n := New(h.Rules, true, now)
+	n.answered, n.rounds = h.answered, h.rounds+1
+	// If its nodes were just given back, nobody comes before it there. A holder has the others, and may want these back.
+	again := h.rounds > 0 && h.part-h.began.Mono < 4*h.Moment()
+	for i := range h.On {
+		r := &n.On[i]
+		switch r.vote = h.On[i].vote; {
+		case r.vote == Grants && again:
+			r.vote = Apart
+		case r.vote == Grants || r.vote == Refuses:
+			r.vote, r.stands, r.place = Refuses, true, h.On[i].place
+			r.next = now.Mono + h.Sleep(r.place)
+		}
+	}
+	apart := n.Count(Apart)
+	for i := range n.On { // nobody can hold the lock without so many
+		if r := &n.On[i]; apart > h.spare() && r.vote == Apart {
+			r.vote, r.next = Silent, now.Mono+h.Around(h.Moment())
+		}
+	}
+	return n
 }

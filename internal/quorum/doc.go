@@ -11,6 +11,6 @@
 //	  v                                  v
 //	Over: whatever may stand on a node is removed
 //
-// One record for each node (record.go) is changed by named events alone. [Hold.Due] says what to send to a node, and
+// One [Record] for each node is changed by named events alone. [Record.Due] says what to send to a node, and
 // when; [Hold.Check] says how the acquisition stands. docs/how-it-works.md tells the rules, and docs/safety.md why they are right.
 package quorum

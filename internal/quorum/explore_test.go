@@ -179,8 +179,8 @@ func (h *hold) step() {
 	look := h.m.Check(w.moment())
 	h.turned(was)
 	for i := range w.nodes {
-		verb, at := h.m.Due(i)
-		for ; verb != quorum.Nothing && at <= w.now; verb, at = h.m.Due(i) {
+		verb, at := h.m.On[i].Due()
+		for ; verb != quorum.Nothing && at <= w.now; verb, at = h.m.On[i].Due() {
 			h.send(i, verb)
 		}
 		look = min(look, at)
@@ -237,7 +237,7 @@ func (h *hold) cut() bool { return h.from <= h.w.now && h.w.now < h.to }
 // gone reports whether nothing of the hold may stand anywhere any more.
 func (h *hold) gone() bool {
 	for i := range h.w.nodes {
-		if h.m.Stands(i) {
+		if h.m.On[i].Stands() {
 			return false
 		}
 	}
@@ -261,8 +261,8 @@ func (w *world) held(h *hold) {
 // send makes a call: it may be lost on either way, come late, or twice.
 func (h *hold) send(i int, verb quorum.Verb) {
 	w, n, m, id, t0, done := h.w, h.w.nodes[i], h.m, h.id, h.w.moment(), false
-	token, latest, goesFirst := m.Token, m.Latest(i), m.GoesFirst()
-	m.Sent(i, verb, t0)
+	token, latest, goesFirst := m.Token, m.On[i].Latest(), m.GoesFirst()
+	m.On[i].Sent(verb, t0)
 	answer := func(take func()) { // the first one counts
 		if !done {
 			done = true
@@ -291,7 +291,7 @@ func (h *hold) send(i int, verb quorum.Verb) {
 				n.until = w.now + expiry
 				n.token = max(n.token+1, n.clock())
 				got := n.token
-				take = func() { m.Granted(i, since(), w.moment(), got) }
+				take = func() { m.On[i].Granted(since(), w.moment(), got) }
 				break
 			}
 			place, left := -1, n.until-w.now
@@ -303,18 +303,18 @@ func (h *hold) send(i int, verb quorum.Verb) {
 				place = slices.IndexFunc(n.line, func(t ticket) bool { return t.id == id })
 			}
 			by := int64(n.holder)
-			take = func() { m.Refused(i, since(), w.moment(), place, by, left) }
+			take = func() { m.On[i].Refused(w.moment(), place, by, left) }
 		case quorum.Extend:
 			at := n.clock()
 			if n.holder != id {
-				take = func() { m.Denied(i, since(), w.moment(), at, false) }
+				take = func() { m.On[i].Denied(since(), w.moment(), at, false) }
 				break
 			}
 			n.until = w.now + expiry
 			if w.breakage != unwritten {
 				n.token = max(n.token, token)
 			}
-			take = func() { m.Extended(i, since(), w.moment(), at) }
+			take = func() { m.On[i].Extended(since(), w.moment(), at) }
 		case quorum.Repair:
 			at := n.clock()
 			put := at < latest && (n.holder == 0 || n.holder == id)
@@ -324,17 +324,17 @@ func (h *hold) send(i int, verb quorum.Verb) {
 			} else if at < latest {
 				n.join(id, 0)
 			}
-			take = func() { m.PutBack(i, w.moment(), put, false, at) }
+			take = func() { m.On[i].PutBack(w.moment(), put, false, at) }
 		case quorum.Release:
 			if n.holder == id {
 				n.holder = 0
 			}
 			n.leave(id)
-			if h.successor != nil && h.successor.m.Stands(i) {
+			if h.successor != nil && h.successor.m.On[i].Stands() {
 				n.join(h.successor.id, h.place)
 			}
 			n.look()
-			take = func() { m.Removed(i, w.moment()) }
+			take = func() { m.On[i].Removed(w.moment()) }
 		}
 		if d := w.trip(); d >= 0 && !h.cut() && i != w.silent {
 			w.after(d, func() { answer(take) })
@@ -349,13 +349,13 @@ func (h *hold) send(i int, verb quorum.Verb) {
 		answer(func() {
 			switch verb {
 			case quorum.Acquire:
-				m.Failed(i, w.moment(), true, false)
+				m.On[i].Failed(w.moment(), true, false)
 			case quorum.Extend:
-				m.Unextended(i, w.moment())
+				m.On[i].Unextended(w.moment())
 			case quorum.Repair:
-				m.PutBack(i, w.moment(), false, true, 0)
+				m.On[i].PutBack(w.moment(), false, true, 0)
 			case quorum.Release:
-				m.NotRemoved(i, w.moment())
+				m.On[i].NotRemoved(w.moment())
 			}
 		})
 	})

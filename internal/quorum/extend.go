@@ -1,5 +1,36 @@
 package quorum
 
+// A term is the time for which a node is known to have the hold.
+type term struct {
+	end    Moment // the node has the hold until then; zero: it need not
+	token  int64  // its counter is at least this
+	writes int64  // the token that an extension takes there
+	heard  Time   // the begin of the latest extension that was answered
+	latest int64  // us of the node's clock: until then a repair may still arrive
+	seen   Time   // when it was known to stand there for good
+	taken  int    // times in a row that others had the place when it was to be put back
+	had    bool   // it has had the hold
+	anew   bool   // the hold has come there anew: it does not count until the others prove that they had it all the time
+	repair bool   // put it back
+}
+
+// confirm notes that the node has the hold until then, and that token.
+func (t *term) confirm(end Moment, token int64) {
+	t.had, t.token = true, max(t.token, token)
+	if end.Mono > t.end.Mono {
+		t.end = end
+	}
+}
+
+// deny notes that the node does not have the hold.
+func (t *term) deny() { t.end, t.anew, t.seen = Moment{}, false, 0 }
+
+// counts reports whether the node counts for the deadline.
+func (t *term) counts() bool { return !t.anew && t.end.Mono != 0 }
+
+// Latest returns until when a repair of the node may put the hold back, in us of the node's clock.
+func (t *term) Latest() int64 { return t.latest }
+
 // firstRetry is the time from the first failure of an extension to its first retry.
 const firstRetry = Time(3e6)
 
@@ -13,125 +44,120 @@ const (
 )
 
 // Queued notes that an extension waits to be sent with others.
-func (h *Hold) Queued(i int) { h.nodes[i].next = h.Until.Mono }
+func (r *Record) Queued() { r.next = r.hold.Until.Mono }
 
 // Extended takes the answer to an extension that began at t0, and says that the node had the hold. serverTime is the
 // node's.
-func (h *Hold) Extended(i int, t0, now Moment, serverTime int64) {
-	s := &h.nodes[i]
-	s.calls--
-	stale := t0.Mono < s.heard // it is not known which of the two the node served first
+func (r *Record) Extended(t0, now Moment, serverTime int64) {
+	h := r.hold
+	r.calls--
+	stale := t0.Mono < r.heard // it is not known which of the two the node served first
 	if h.Phase == Over || stale {
 		return
 	}
-	if h.Phase == Held && s.end.Mono == 0 && (s.had || h.late(now)) {
-		s.anew, s.seen = true, 0
+	if h.Phase == Held && r.end.Mono == 0 && (r.had || h.late(now.Mono)) {
+		r.anew, r.seen = true, 0
 	}
-	s.heard, s.tries = t0.Mono, 0
-	s.vote, s.taken, s.repair = Grants, 0, false
-	s.confirmed(t0.Add(h.Expiry - h.Drift))
-	s.token = max(s.token, s.writes)
-	if h.Phase == Held {
-		s.next = t0.Mono + h.Cadence
-		if t0.Mono < h.hurried {
-			s.next = now.Mono
-		}
-		if s.anew && s.seen == 0 && serverTime >= s.latest {
-			s.seen = now.Mono
-			for j := range h.nodes { // their next extensions prove it
-				if j != i {
-					h.nodes[j].next = now.Mono
-				}
+	r.heard, r.tries = t0.Mono, 0
+	r.vote, r.taken, r.repair = Grants, 0, false
+	r.confirm(h.lasts(t0), r.writes)
+	if h.Phase != Held {
+		return
+	}
+	if r.next = t0.Mono + h.Cadence; t0.Mono < h.hurried {
+		r.next = now.Mono
+	}
+	if r.anew && r.seen == 0 && serverTime >= r.latest {
+		r.seen = now.Mono
+		for i := range h.On { // their next extensions prove it
+			if o := &h.On[i]; o != r {
+				o.next = now.Mono
 			}
 		}
-		h.recount(now)
 	}
+	h.recount(now)
 }
 
-// late reports whether a node gets the hold long after the others. Then somebody else may have had the lock meanwhile.
-func (h *Hold) late(now Moment) bool { return now.Mono-h.held > h.Cadence/2 }
+// late reports whether a node that gets the hold then does so long after the others. Somebody else may have had the lock meanwhile.
+func (h *Hold) late(t Time) bool { return t-h.held > h.Cadence/2 }
 
 // Denied takes the answer to an extension that began at t0, and says that the node does not have the hold, or that an
 // operator has taken it.
-func (h *Hold) Denied(i int, t0, now Moment, serverTime int64, revoked bool) {
-	s := &h.nodes[i]
-	s.calls--
+func (r *Record) Denied(t0, now Moment, serverTime int64, revoked bool) {
+	h := r.hold
+	r.calls--
 	if h.Phase == Over {
 		return
 	}
-	s.heard = max(s.heard, t0.Mono)
-	s.vote = Refuses
-	if h.Phase == Held && !s.had && !h.late(now) && !revoked { // its ticket is about to be called there
-		if s.next = now.Mono; !s.called {
-			s.next += h.Cadence / 2
+	r.vote, r.heard = Refuses, max(r.heard, t0.Mono)
+	if h.Phase == Held && !r.had && !h.late(now.Mono) && !revoked { // its ticket is about to be called there
+		if r.next = now.Mono; !r.called {
+			r.next += h.Cadence / 2
 		}
 		return
 	}
-	s.denied()
-	if h.Phase == Trying {
-		s.next = now.Mono
+	r.deny()
+	if r.tries, r.next = 0, now.Mono; h.Phase == Trying {
 		return
 	}
-	s.next = t0.Mono + h.Cadence
 	h.revoked = h.revoked || revoked
 	if _, ok := h.deadline(); ok && !revoked {
-		s.repair, s.next = true, now.Mono
-		s.latest = serverTime + h.Cadence/2000
+		r.repair, r.latest = true, serverTime+h.Cadence/2000
+	} else {
+		r.next = t0.Mono + h.Cadence
 	}
 	h.recount(now)
 }
 
 // Unextended takes the failure of an extension.
-func (h *Hold) Unextended(i int, now Moment) (first bool) {
-	s := &h.nodes[i]
-	s.calls--
+func (r *Record) Unextended(now Moment) {
+	h := r.hold
+	r.calls--
 	if h.Phase == Over {
-		return false
+		return
 	}
 	left := h.Until.Mono - now.Mono
 	if h.Phase == Trying {
 		left = h.Window
 	}
-	s.failed(now.Mono + h.Around(max(min(firstRetry<<min(s.tries, 16), left/8), firstRetry)))
-	return s.tries == 1
+	r.tries, r.next = r.tries+1, now.Mono+h.Around(max(min(firstRetry<<min(r.tries, 16), left/8), firstRetry))
 }
-
-// Latest returns until when a repair of the node may put the hold back, in us of the node's clock.
-func (h *Hold) Latest(i int) int64 { return h.nodes[i].latest }
 
 // PutBack takes the answer to a repair at the node's time: done, or others have the place. It never proves that the hold has
 // been there.
-func (h *Hold) PutBack(i int, now Moment, done, failed bool, serverTime int64) {
-	s := &h.nodes[i]
-	s.creating--
-	switch {
-	case h.Phase == Over:
-		h.remains(s, now)
-	case failed:
+func (r *Record) PutBack(now Moment, done, failed bool, serverTime int64) {
+	switch h := r.hold; {
+	case r.returned(now), failed:
 	case done:
-		s.taken = 0
-		s.next = now.Mono + h.Cadence/2 // when nothing is put back any more
+		r.taken = 0
+		r.next = now.Mono + h.Cadence/2 // when nothing is put back any more
 	default:
-		pause := min(repairPause<<min(s.taken, 8), maxRepairPause)
-		if s.taken > soonRepairs {
-			pause = min(pause<<min(s.taken-soonRepairs, 16), h.Cadence)
+		pause := min(repairPause<<min(r.taken, 8), maxRepairPause)
+		if r.taken > soonRepairs {
+			pause = min(pause<<min(r.taken-soonRepairs, 16), h.Cadence)
 		}
-		s.taken++
-		s.repair, s.next = true, now.Mono+h.Around(pause)
-		s.latest = serverTime + h.Cadence/2000
+		r.taken++
+		r.repair, r.next = true, now.Mono+h.Around(pause)
+		r.latest = serverTime + h.Cadence/2000
 	}
+}
+
+// Confirms reports whether the node has extended the hold in a call that began since then, or has failed to.
+func (r *Record) Confirms(since Time) (extended, failed bool) {
+	extended = r.counts() && r.heard >= since
+	return extended, !extended && r.tries > 0 && r.sent >= since && r.calls == 0
 }
 
 // proven reports whether a node counts on which the hold stands anew: a majority of the others has extended it in calls
 // that began after it had been seen there. So a majority has had it all the time.
-func (h *Hold) proven(i int) bool {
-	since, others := h.nodes[i].seen, 0
-	for j := range h.nodes {
-		if s := &h.nodes[j]; j != i && !s.anew && s.end.Mono != 0 && s.heard >= since {
+func (h *Hold) proven(r *Record) bool {
+	others := 0
+	for i := range h.On {
+		if extended, _ := h.On[i].Confirms(r.seen); extended {
 			others++
 		}
 	}
-	return since != 0 && others >= h.Quorum()
+	return r.seen != 0 && others >= h.Quorum()
 }
 
 // recount computes the deadline from what is confirmed.
@@ -140,40 +166,17 @@ func (h *Hold) recount(now Moment) {
 		h.Check(now)
 		return
 	}
-	for i := range h.nodes {
-		if s := &h.nodes[i]; s.anew {
-			s.anew = !h.proven(i)
+	for i := range h.On {
+		if r := &h.On[i]; r.anew {
+			r.anew = !h.proven(r)
 		}
 	}
-	until, ok := h.deadline()
-	if !ok && h.revoked {
+	switch until, ok := h.deadline(); {
+	case ok:
+		h.Until = until
+	case h.revoked:
 		h.End(Revoked, now)
-	} else if !ok {
+	default:
 		h.End(Majority, now)
 	}
-	if !ok {
-		return
-	}
-	h.Until = until
-}
-
-// Hurry lets all nodes be asked now whether they have the hold, or as soon as they have answered what is under way.
-func (h *Hold) Hurry(now Moment) {
-	h.hurried = now.Mono
-	for i := range h.nodes {
-		h.nodes[i].next = now.Mono
-	}
-}
-
-// Confirmed returns how many nodes have extended the hold in calls that began since then, and how many have failed to.
-func (h *Hold) Confirmed(since Moment) (confirmed, failed int) {
-	for i := range h.nodes {
-		switch s := &h.nodes[i]; {
-		case !s.anew && s.end.Mono != 0 && s.heard >= since.Mono:
-			confirmed++
-		case s.tries > 0 && s.sent >= since.Mono && s.calls == 0:
-			failed++
-		}
-	}
-	return confirmed, failed
 }

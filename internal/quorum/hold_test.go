@@ -27,21 +27,21 @@ func always(d quorum.Time) func() quorum.Time { return func() quorum.Time { retu
 func TestTokenOfALostMajority(t *testing.T) {
 	h := waiter(1)
 	for i := range 3 {
-		h.Sent(i, quorum.Acquire, at(1000))
+		h.On[i].Sent(quorum.Acquire, at(1000))
 	}
-	h.Refused(2, at(1000), at(1001), 0, 0, -1)
-	h.Granted(0, at(1000), at(1001), 100)
-	h.Granted(1, at(1000), at(1001), 90)
+	h.On[2].Refused(at(1001), 0, 0, -1)
+	h.On[0].Granted(at(1000), at(1001), 100)
+	h.On[1].Granted(at(1000), at(1001), 90)
 	h.Check(at(1001))
-	if verb, _ := h.Due(1); verb != quorum.Extend || h.Token != 100 {
+	if verb, _ := h.On[1].Due(); verb != quorum.Extend || h.Token != 100 {
 		t.Fatalf("the token is %d, and node 1 is to be sent %v; want 100, which is written there", h.Token, verb)
 	}
-	h.Sent(1, quorum.Extend, at(1001))
-	h.Denied(1, at(1001), at(1002), 0, false)
+	h.On[1].Sent(quorum.Extend, at(1001))
+	h.On[1].Denied(at(1001), at(1002), 0, false)
 	h.Check(at(1002))
 	for i, token := range map[int]int64{1: 501, 2: 500} {
-		h.Sent(i, quorum.Acquire, at(1002))
-		h.Granted(i, at(1002), at(1003), token)
+		h.On[i].Sent(quorum.Acquire, at(1002))
+		h.On[i].Granted(at(1002), at(1003), token)
 	}
 	h.Check(at(1003))
 	if h.Token != 501 {
@@ -54,15 +54,15 @@ func TestTokenOfALostMajority(t *testing.T) {
 func TestTokenIsWrittenAtOnce(t *testing.T) {
 	h := waiter(800 * ms)
 	for i := range 3 {
-		h.Sent(i, quorum.Acquire, at(1000))
-		h.Refused(i, at(1000), at(1001), 0, 0, -1)
+		h.On[i].Sent(quorum.Acquire, at(1000))
+		h.On[i].Refused(at(1001), 0, 0, -1)
 	}
 	for i, token := range []int64{100, 90} { // a poll meets a hold that has just ended
-		h.Sent(i, quorum.Acquire, at(1100))
-		h.Granted(i, at(1100), at(1101), token)
+		h.On[i].Sent(quorum.Acquire, at(1100))
+		h.On[i].Granted(at(1100), at(1101), token)
 	}
 	h.Check(at(1101))
-	if verb, due := h.Due(1); verb != quorum.Extend || due > 1101*ms {
+	if verb, due := h.On[1].Due(); verb != quorum.Extend || due > 1101*ms {
 		t.Errorf("node 1 is to be sent %v at %d ms, want the token at 1101 ms", verb, due/ms)
 	}
 }
@@ -72,26 +72,26 @@ func TestTokenIsWrittenAtOnce(t *testing.T) {
 func TestNodeThatFollowsCountsSoon(t *testing.T) {
 	h := waiter(1)
 	for i := range 3 {
-		h.Sent(i, quorum.Acquire, at(1000))
+		h.On[i].Sent(quorum.Acquire, at(1000))
 	}
-	h.Granted(0, at(1000), at(1001), 100)
-	h.Granted(1, at(1000), at(1001), 100)
-	h.Refused(2, at(1000), at(1001), 0, 0, 20)
+	h.On[0].Granted(at(1000), at(1001), 100)
+	h.On[1].Granted(at(1000), at(1001), 100)
+	h.On[2].Refused(at(1001), 0, 0, 20)
 	h.Check(at(1001))
 	for _, now := range []quorum.Time{1002, 1020} {
 		h.Called(at(now))
-		if verb, due := h.Due(2); h.Phase != quorum.Held || verb != quorum.Acquire || due > now*ms {
+		if verb, due := h.On[2].Due(); h.Phase != quorum.Held || verb != quorum.Acquire || due > now*ms {
 			t.Fatalf("node 2 is to be sent %v at %d ms, want to be asked for the hold at %d ms", verb, due/ms, now)
 		}
-		h.Sent(2, quorum.Acquire, at(now))
+		h.On[2].Sent(quorum.Acquire, at(now))
 		if now == 1002 {
-			h.Refused(2, at(now), at(now+1), 0, 0, 20)
+			h.On[2].Refused(at(now+1), 0, 0, 20)
 		} else {
-			h.Granted(2, at(now), at(now+1), 105)
+			h.On[2].Granted(at(now), at(now+1), 105)
 		}
 	}
-	h.Sent(0, quorum.Extend, at(4021))
-	h.Denied(0, at(4021), at(4022), 4022_000, false)
+	h.On[0].Sent(quorum.Extend, at(4021))
+	h.On[0].Denied(at(4021), at(4022), 4022_000, false)
 	if h.Phase != quorum.Held {
 		t.Error("the lease is lost, though nodes 1 and 2 have the hold")
 	}
@@ -103,18 +103,18 @@ func TestNodesAreLeftAloneForAHolderOnly(t *testing.T) {
 	h, now := waiterOn(4, 800*ms), quorum.Time(1000)
 	for round := range 4 {
 		for i := range 4 {
-			if verb, due := h.Due(i); verb != quorum.Acquire || due > (now+5)*ms {
+			if verb, due := h.On[i].Due(); verb != quorum.Acquire || due > (now+5)*ms {
 				t.Fatalf("node %d is to be sent %v at %d ms, want to be asked at about %d ms", i, verb, due/ms, now)
 			}
-			h.Sent(i, quorum.Acquire, at(now))
+			h.On[i].Sent(quorum.Acquire, at(now))
 		}
-		h.Granted(0, at(now), at(now+1), 100)
-		h.Granted(1, at(now), at(now+1), 100)
+		h.On[0].Granted(at(now), at(now+1), 100)
+		h.On[1].Granted(at(now), at(now+1), 100)
 		for i := 2; i < 4; i++ {
 			if round == 0 {
-				h.Refused(i, at(now), at(now+1), 0, 0, -1)
+				h.On[i].Refused(at(now+1), 0, 0, -1)
 			} else {
-				h.Failed(i, at(now+1), true, false)
+				h.On[i].Failed(at(now+1), true, false)
 			}
 		}
 		for h.Phase == quorum.Trying {
@@ -133,18 +133,18 @@ func TestNodesAreLeftAloneForAHolderOnly(t *testing.T) {
 func TestWaiterWithANodeAsksOn(t *testing.T) {
 	h := waiter(800 * ms)
 	for i := range 3 {
-		h.Sent(i, quorum.Acquire, at(1000))
+		h.On[i].Sent(quorum.Acquire, at(1000))
 	}
-	h.Granted(0, at(1000), at(1001), 100)
-	h.Refused(1, at(1000), at(1001), 0, 0, -1)
-	h.Refused(2, at(1000), at(1001), 0, 0, -1)
+	h.On[0].Granted(at(1000), at(1001), 100)
+	h.On[1].Refused(at(1001), 0, 0, -1)
+	h.On[2].Refused(at(1001), 0, 0, -1)
 	for _, asked := range []quorum.Time{1002, 1003} {
 		h.Check(at(asked - 1))
-		if verb, due := h.Due(1); h.Phase != quorum.Trying || verb != quorum.Acquire || due > asked*ms {
+		if verb, due := h.On[1].Due(); h.Phase != quorum.Trying || verb != quorum.Acquire || due > asked*ms {
 			t.Fatalf("node 1 gets %v at %d ms, want %v at %d ms", verb, due/ms, quorum.Acquire, asked)
 		}
-		h.Sent(1, quorum.Acquire, at(asked))
-		h.Refused(1, at(asked), at(asked), 0, 0, -1)
+		h.On[1].Sent(quorum.Acquire, at(asked))
+		h.On[1].Refused(at(asked), 0, 0, -1)
 	}
 }
 
@@ -153,13 +153,13 @@ func TestWaiterWithANodeAsksOn(t *testing.T) {
 func TestFirstAnswersComeOneAfterAnother(t *testing.T) {
 	h := waiter(1)
 	for i := range 3 {
-		h.Sent(i, quorum.Acquire, at(1000))
+		h.On[i].Sent(quorum.Acquire, at(1000))
 	}
-	h.Granted(0, at(1000), at(1200), 100)
+	h.On[0].Granted(at(1000), at(1200), 100)
 	for i := range quorum.Time(20) {
 		h.Check(at(1200 + i))
 	}
-	h.Granted(1, at(1000), at(1220), 100)
+	h.On[1].Granted(at(1000), at(1220), 100)
 	if h.Check(at(1220)); h.Phase != quorum.Held {
 		t.Errorf("the lock is not held 20 ms after the first answer, which took 200 ms")
 	}
@@ -169,19 +169,19 @@ func TestFirstAnswersComeOneAfterAnother(t *testing.T) {
 // follows as soon as one of them has been answered.
 func TestConfirmWhileOthersDo(t *testing.T) {
 	h := waiterOn(1, 1)
-	h.Sent(0, quorum.Acquire, at(1000))
-	h.Granted(0, at(1000), at(1001), 100)
+	h.On[0].Sent(quorum.Acquire, at(1000))
+	h.On[0].Granted(at(1000), at(1001), 100)
 	h.Check(at(1001))
 	for _, now := range []quorum.Time{1002, 1003} {
 		h.Hurry(at(now))
-		h.Sent(0, quorum.Extend, at(now))
+		h.On[0].Sent(quorum.Extend, at(now))
 	}
 	h.Hurry(at(1004))
-	if verb, _ := h.Due(0); verb != quorum.Nothing {
+	if verb, _ := h.On[0].Due(); verb != quorum.Nothing {
 		t.Fatalf("a third call at a time is due: %v", verb)
 	}
-	h.Extended(0, at(1002), at(1005), 1005_000)
-	if verb, due := h.Due(0); verb != quorum.Extend || due > 1005*ms {
+	h.On[0].Extended(at(1002), at(1005), 1005_000)
+	if verb, due := h.On[0].Due(); verb != quorum.Extend || due > 1005*ms {
 		t.Errorf("%v is due at %d ms, want an extension at 1005 ms", verb, due/ms)
 	}
 }
@@ -191,15 +191,15 @@ func TestConfirmWhileOthersDo(t *testing.T) {
 func TestCalledAtTheInstantOfTheQuestion(t *testing.T) {
 	h := waiterOn(1, 800*ms)
 	h.Called(at(1000))
-	h.Sent(0, quorum.Acquire, at(1000))
-	h.Refused(0, at(1000), at(1000), 0, 0, -1)
-	if _, due := h.Due(0); due != 1800*ms {
+	h.On[0].Sent(quorum.Acquire, at(1000))
+	h.On[0].Refused(at(1000), 0, 0, -1)
+	if _, due := h.On[0].Due(); due != 1800*ms {
 		t.Errorf("the node is asked again at %d ms, want 1800", due/ms)
 	}
-	h.Sent(0, quorum.Acquire, at(1800))
+	h.On[0].Sent(quorum.Acquire, at(1800))
 	h.Called(at(1800))
-	h.Refused(0, at(1800), at(1801), 0, 0, -1)
-	if _, due := h.Due(0); due != 1801*ms {
+	h.On[0].Refused(at(1801), 0, 0, -1)
+	if _, due := h.On[0].Due(); due != 1801*ms {
 		t.Errorf("called meanwhile, the node is asked again at %d ms, want 1801", due/ms)
 	}
 }
@@ -208,10 +208,10 @@ func TestCalledAtTheInstantOfTheQuestion(t *testing.T) {
 func granted(now quorum.Time) *quorum.Hold {
 	h := waiter(1)
 	for i := range 3 {
-		h.Sent(i, quorum.Acquire, at(1000))
+		h.On[i].Sent(quorum.Acquire, at(1000))
 	}
 	for i := range 2 {
-		h.Granted(i, at(1000), at(now), 100)
+		h.On[i].Granted(at(1000), at(now), 100)
 	}
 	h.Check(at(now))
 	return h
@@ -220,15 +220,15 @@ func granted(now quorum.Time) *quorum.Hold {
 // extended lets nodes extend a hold.
 func extended(h *quorum.Hold, t0, now quorum.Time, nodes ...int) {
 	for _, i := range nodes {
-		h.Sent(i, quorum.Extend, at(t0))
-		h.Extended(i, at(t0), at(now), int64(now*ms/us))
+		h.On[i].Sent(quorum.Extend, at(t0))
+		h.On[i].Extended(at(t0), at(now), int64(now*ms/us))
 	}
 }
 
 // denied lets a node say that it does not have the hold.
 func denied(h *quorum.Hold, t0, now quorum.Time, node int) {
-	h.Sent(node, quorum.Extend, at(t0))
-	h.Denied(node, at(t0), at(now), int64(now*ms/us), false)
+	h.On[node].Sent(quorum.Extend, at(t0))
+	h.On[node].Denied(at(t0), at(now), int64(now*ms/us), false)
 }
 
 // The time of a hold counts from before the calls, less the drift, and MinValidity must be left of it. An answer that comes after
@@ -265,14 +265,14 @@ func TestHoldThatWasPutBack(t *testing.T) {
 		{"a repair may yet arrive", 4100, 7002, false},
 	} {
 		h := granted(1001)
-		h.Granted(2, at(1000), at(1002), 100)
+		h.On[2].Granted(at(1000), at(1002), 100)
 		extended(h, 4000, 4001, 1, 2)
 		denied(h, 4000, 4001, 0)
-		if verb, _ := h.Due(0); verb != quorum.Repair {
+		if verb, _ := h.On[0].Due(); verb != quorum.Repair {
 			t.Fatalf("%s: node 0 is to be sent %v, want a repair", tt.name, verb)
 		}
-		h.Sent(0, quorum.Repair, at(4001))
-		h.PutBack(0, at(4002), true, false, 4_002_000)
+		h.On[0].Sent(quorum.Repair, at(4001))
+		h.On[0].PutBack(at(4002), true, false, 4_002_000)
 		extended(h, tt.seen-1, tt.seen, 0)
 		extended(h, tt.begun, 7003, 1, 2)
 		denied(h, 7004, 7005, 1)
@@ -285,7 +285,7 @@ func TestHoldThatWasPutBack(t *testing.T) {
 // The grant of a third node comes when somebody else may have had the lock there. It does not count.
 func TestLateGrantDoesNotCount(t *testing.T) {
 	h := granted(1001)
-	h.Granted(2, at(1000), at(2900), 100)
+	h.On[2].Granted(at(1000), at(2900), 100)
 	denied(h, 2900, 2901, 1)
 	if h.Phase != quorum.Over || h.Reason != quorum.Majority {
 		t.Errorf("the phase is %v, the reason %v, want that the majority is lost", h.Phase, h.Reason)
@@ -296,7 +296,7 @@ func TestLateGrantDoesNotCount(t *testing.T) {
 func TestGrantBeforeADenialDoesNotCount(t *testing.T) {
 	h := granted(1001)
 	denied(h, 1100, 1101, 2)
-	h.Granted(2, at(1000), at(1102), 100)
+	h.On[2].Granted(at(1000), at(1102), 100)
 	denied(h, 1200, 1201, 1)
 	if h.Phase != quorum.Over || h.Reason != quorum.Majority {
 		t.Errorf("the phase is %v, the reason %v, want that the majority is lost", h.Phase, h.Reason)
@@ -306,10 +306,10 @@ func TestGrantBeforeADenialDoesNotCount(t *testing.T) {
 // A call ends because the node is silent. An answer that comes right after that does not change why.
 func TestLateAnswerChangesNoVerdict(t *testing.T) {
 	h := waiterOn(1, 1)
-	h.Sent(0, quorum.Acquire, at(1000))
+	h.On[0].Sent(quorum.Acquire, at(1000))
 	h.Check(at(2001))
-	h.Refused(0, at(1000), at(2002), 0, 0, 100)
-	if vote, _ := h.Vote(0); h.Reason != quorum.Outage || vote != quorum.Silent {
+	h.On[0].Refused(at(2002), 0, 0, 100)
+	if vote := h.On[0].Vote(); h.Reason != quorum.Outage || vote != quorum.Silent {
 		t.Errorf("the hold ended for reason %d, and the node's vote is %d; want an outage, and silence", h.Reason, vote)
 	}
 }
@@ -318,12 +318,12 @@ func TestLateAnswerChangesNoVerdict(t *testing.T) {
 // removed all the same.
 func TestTicketIsRemovedAfterAQuestionThatWasNotSent(t *testing.T) {
 	h := waiterOn(1, 1)
-	h.Sent(0, quorum.Acquire, at(1000))
-	h.Refused(0, at(1000), at(1001), 0, 0, 100)
-	h.Sent(0, quorum.Acquire, at(1101))
-	h.Failed(0, at(1101), false, false)
+	h.On[0].Sent(quorum.Acquire, at(1000))
+	h.On[0].Refused(at(1001), 0, 0, 100)
+	h.On[0].Sent(quorum.Acquire, at(1101))
+	h.On[0].Failed(at(1101), false, false)
 	h.End(quorum.Left, at(1102))
-	if verb, _ := h.Due(0); verb != quorum.Release {
+	if verb, _ := h.On[0].Due(); verb != quorum.Release {
 		t.Errorf("node 0 is to be sent %v, want a release", verb)
 	}
 }
@@ -335,18 +335,18 @@ func TestFirstOfSeveralTriesStandsInLine(t *testing.T) {
 		h := waiter(1)
 		h.Waits, h.Self = false, 5
 		for i := range 3 {
-			h.Sent(i, quorum.Acquire, at(1000))
+			h.On[i].Sent(quorum.Acquire, at(1000))
 		}
-		h.Granted(0, at(1000), at(1001), 100)
-		h.Refused(1, at(1000), at(1001), -1, other, 5000*ms)
+		h.On[0].Granted(at(1000), at(1001), 100)
+		h.On[1].Refused(at(1001), -1, other, 5000*ms)
 		h.Check(at(1001))
 		if first := h.GoesFirst(); first != (other < h.Self) {
 			t.Errorf("beside number %d, number 5 goes first: %v", other, first)
 		}
-		h.Sent(1, quorum.Acquire, at(1002))
-		h.Refused(1, at(1002), at(1003), -1, other, 5000*ms)
+		h.On[1].Sent(quorum.Acquire, at(1002))
+		h.On[1].Refused(at(1003), -1, other, 5000*ms)
 		h.End(quorum.Left, at(1004))
-		if verb, _ := h.Due(1); verb != want {
+		if verb, _ := h.On[1].Due(); verb != want {
 			t.Errorf("beside number %d, node 1 is to be sent %v at the end, want %v", other, verb, want)
 		}
 	}
@@ -355,11 +355,11 @@ func TestFirstOfSeveralTriesStandsInLine(t *testing.T) {
 // The quick way to a hold on one node comes to the same as the general one.
 func TestTaken(t *testing.T) {
 	h := quorum.New(waiterOn(1, 1).Rules, false, at(1000))
-	h.Sent(0, quorum.Acquire, at(1000))
-	h.Granted(0, at(1000), at(1007), 5)
+	h.On[0].Sent(quorum.Acquire, at(1000))
+	h.On[0].Granted(at(1000), at(1007), 5)
 	h.Check(at(1007))
 	taken, next := quorum.Taken(h.Rules, at(1000), at(1007), 5)
-	if _, due := h.Due(0); !reflect.DeepEqual(taken, h) || next != due {
+	if _, due := h.On[0].Due(); !reflect.DeepEqual(taken, h) || next != due {
 		t.Errorf("got %+v, extended at %d, want %+v at %d", taken, next, h, due)
 	}
 }
@@ -371,10 +371,10 @@ func TestTokenOfALateGrant(t *testing.T) {
 		h := waiterOn(nodes, 1)
 		for _, round := range []struct{ asked, read, token quorum.Time }{{1000, 12_000, 5}, {12_000, 12_001, 9}} {
 			for i := range nodes {
-				h.Sent(i, quorum.Acquire, at(round.asked))
+				h.On[i].Sent(quorum.Acquire, at(round.asked))
 			}
 			for i := range nodes {
-				h.Granted(i, at(round.asked), at(round.read), round.token)
+				h.On[i].Granted(at(round.asked), at(round.read), round.token)
 			}
 			h.Check(at(round.read))
 		}

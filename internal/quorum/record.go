@@ -1,75 +1,85 @@
 package quorum
 
-// A Time is a moment or a span, in ns. The zero value is no moment.
-type Time = int64
+// A Record is what a hold knows of one node. Only its methods change it, and each is an event: a call was sent, or has
+// been answered. It has a part for each phase.
+type Record struct {
+	hold  *Hold
+	next  Time // when to send something
+	calls int  // acquire and extend, under way
+	tries int  // failures in a row
 
-// never is later than any moment.
-const never = Time(1) << 62
+	ballot // ballot.go
+	term   // extend.go
+	trace  // remove.go
+}
 
-// A Moment is read on two clocks: the monotonic one stands still while a machine is suspended, the wall clock may be
-// set. A deadline has passed when either says so. The zero value is no moment.
-type Moment struct{ Mono, Wall Time }
-
-// Add returns the moment that is d later.
-func (m Moment) Add(d Time) Moment { return Moment{m.Mono + d, m.Wall + d} }
-
-// Left returns how long it is from now to m, on the clock that says less.
-func (m Moment) Left(now Moment) Time { return min(m.Mono-now.Mono, m.Wall-now.Wall) }
-
-// A Vote is what a node has last said to an acquisition.
-type Vote int8
+// A Verb is what to send to a node.
+type Verb int8
 
 const (
-	Silent  Vote = iota // nothing so far
-	Grants              // the hold stands there
-	Refuses             // others have the place, or come first
-	Apart               // it was given back there, and is not asked for until another node grants
-	Fails               // the node could not be asked
+	Nothing Verb = iota
+	Acquire
+	Extend
+	Repair
+	Release
 )
 
-// A record is what is known of one node.
-type record struct {
-	vote   Vote
-	asked  Time  // when it was last asked
-	called bool  // the ticket was since then, there or elsewhere
-	place  int   // in its line, when it last refused
-	by     int64 // the holder there at that time
-	next   Time  // when to send something
+// Vote returns what the node has last said.
+func (r *Record) Vote() Vote { return r.vote }
 
-	calls    int  // acquire and extend, under way
-	creating int  // calls under way that may let the hold or its ticket stand there
-	stands   bool // the hold or its ticket may
-	stood    bool // they might before the present acquire call
-	joins    bool // that call takes a ticket along
-	removing bool // a release is under way
-	clean    bool // no call was, that may put the hold there, since it was sent
-	strayed  Time // when a call was given up that may still arrive; 0: none was
-	chased   bool // the hold is removed once more, in case it has
-	tries    int  // failures in a row
-	sent     Time // when a call was last sent that may create or prolong the hold
+// Stands reports whether the hold or its ticket may stand on the node.
+func (r *Record) Stands() bool { return r.stands }
 
-	end    Moment // the node has the hold until then; zero: it need not
-	had    bool   // it has had the hold
-	token  int64  // its counter is at least this
-	writes int64  // the token that an extension takes there
-	heard  Time   // the begin of the latest extension that was answered
-	anew   bool   // the hold has come there anew: it does not count until the others prove that they had it all the time
-	latest int64  // us of the node's clock: until then a repair may still arrive
-	seen   Time   // when it was known to stand there for good
-	repair bool   // put it back
-	taken  int    // times in a row that others had the place then
+// Awaits reports whether the node has not answered yet.
+func (r *Record) Awaits() bool { return r.calls > 0 }
+
+// Tries returns how many calls to the node have failed in a row.
+func (r *Record) Tries() int { return r.tries }
+
+// Due returns what to send to the node next, and when.
+func (r *Record) Due() (Verb, Time) {
+	switch h := r.hold; h.Phase {
+	case Trying:
+		return r.ask()
+	case Held:
+		switch {
+		case r.repair && r.creating == 0:
+			return Repair, r.next
+		case r.vote == Refuses && !r.had && !h.late(r.next): // an attempt that did not win gives the node back within moments
+			if r.creating == 0 {
+				return Acquire, r.next
+			}
+		case r.calls < 2:
+			return Extend, r.next
+		}
+	case Over:
+		if (r.stands || r.chased) && !r.removing {
+			return Release, r.next
+		}
+	}
+	return Nothing, Never
 }
 
-// failed notes a failure, after which the node is tried again.
-func (s *record) failed(next Time) { s.tries, s.next = s.tries+1, next }
-
-// confirmed takes an answer to a call that began at t0, since which the node counts the expiry.
-func (s *record) confirmed(end Moment) {
-	s.had = true
-	if end.Mono > s.end.Mono {
-		s.end = end
+// Sent notes that a call to the node begins.
+func (r *Record) Sent(v Verb, now Moment) {
+	h := r.hold
+	r.called = r.called && (v == Repair || v == Release)
+	switch v {
+	case Acquire, Repair:
+		r.creating++
+		r.stood, r.joins = r.stands, h.Waits || h.GoesFirst()
+		r.stands, r.sent = true, now.Mono
+		if v == Acquire {
+			r.calls++
+			r.asked = now.Mono
+		} else {
+			r.repair, r.next = false, now.Mono+h.Cadence/2
+		}
+	case Extend:
+		r.calls++
+		r.sent, r.writes = now.Mono, h.Token
+		r.next = now.Mono + h.Window // a call without an answer does not block its node for longer
+	case Release:
+		r.removing, r.clean = true, r.creating == 0
 	}
 }
-
-// denied notes that the node does not have the hold.
-func (s *record) denied() { s.end, s.anew, s.seen, s.tries = Moment{}, false, 0, 0 }

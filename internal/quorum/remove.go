@@ -1,5 +1,18 @@
 package quorum
 
+// A trace is what the hold may have left on a node, and how far its removal has come.
+type trace struct {
+	creating int  // calls under way that may let the hold or its ticket stand there
+	sent     Time // when a call was last sent that may create or prolong the hold
+	strayed  Time // when a call was given up that may still arrive; 0: none was
+	stands   bool // the hold or its ticket may
+	stood    bool // they might before the present acquire call
+	joins    bool // that call takes a ticket along
+	removing bool // a release is under way
+	clean    bool // no call was, that may put the hold there, since it was sent
+	chased   bool // the hold is removed once more, in case a stray call has arrived
+}
+
 // The pauses between two releases that fail double from firstBackoff to maxBackoff.
 const (
 	firstBackoff = Time(10e6)
@@ -11,53 +24,43 @@ const (
 const firstChase = Time(250e6)
 
 // Strayed notes that a call was given up and is made once more. It may still arrive.
-func (h *Hold) Strayed(i int, now Moment) { h.nodes[i].strayed = now.Mono }
+func (t *trace) Strayed(now Moment) { t.strayed = now.Mono }
 
-// remains sees to it that a node is told again to remove the hold, since a call has just returned that may have put it
-// there.
-func (h *Hold) remains(s *record, now Moment) {
-	s.clean = false
-	if s.creating == 0 {
-		s.next = now.Mono
+// Abandon leaves what stands on the node to its time.
+func (t *trace) Abandon() { t.stands, t.chased, t.removing = false, false, false }
+
+// returned counts a call out that may have put the hold on the node, and reports whether the hold is over. Then the node is told
+// again to remove it.
+func (r *Record) returned(now Moment) (over bool) {
+	r.creating--
+	if r.hold.Phase != Over {
+		return false
 	}
+	if r.clean = false; r.creating == 0 {
+		r.next = now.Mono
+	}
+	return true
 }
 
 // Removed takes the answer to a release, which counts if no call was under way that may create the hold since it was
-// sent. It reports whether the node has nothing of the hold any more.
-func (h *Hold) Removed(i int, now Moment) bool {
-	s := &h.nodes[i]
-	s.removing = false
-	if s.clean {
-		since := now.Mono - s.strayed
-		s.stands, s.chased = false, s.strayed != 0 && since < h.Expiry
-		s.next = now.Mono + max(since, firstChase)
-	} else if s.creating > 0 {
-		s.next = never // until that call returns
+// sent.
+func (r *Record) Removed(now Moment) {
+	r.removing = false
+	if r.clean {
+		since := now.Mono - r.strayed
+		r.stands, r.chased = false, r.strayed != 0 && since < r.hold.Expiry
+		r.next = now.Mono + max(since, firstChase)
+	} else if r.creating > 0 {
+		r.next = Never // until that call returns
 	}
-	return !s.stands
 }
 
-// GiveBack lets the nodes have the place of a hold whose holder was told to stop, and has.
-func (h *Hold) GiveBack(now Moment) { h.Hurry(now) }
-
-// NotRemoved takes the failure of a release, which is sent again until the hold must have ended by its time. It reports
-// whether it is not any more.
-func (h *Hold) NotRemoved(i int, now Moment) (abandoned bool) {
-	s := &h.nodes[i]
-	s.removing = false
-	if now.Mono-s.sent >= h.Expiry && s.creating == 0 {
-		s.stands, s.chased = false, false
-		return true
+// NotRemoved takes the failure of a release, which is sent again until the hold must have ended by its time.
+func (r *Record) NotRemoved(now Moment) {
+	r.removing = false
+	if now.Mono-r.sent >= r.hold.Expiry && r.creating == 0 {
+		r.Abandon()
+	} else {
+		r.tries, r.next = r.tries+1, now.Mono+r.hold.Around(min(firstBackoff<<min(r.tries, 8), maxBackoff))
 	}
-	s.failed(now.Mono + h.Around(min(firstBackoff<<min(s.tries, 8), maxBackoff)))
-	return false
 }
-
-// Abandon leaves what stands on a node to its time.
-func (h *Hold) Abandon(i int) {
-	s := &h.nodes[i]
-	s.stands, s.chased, s.removing = false, false, false
-}
-
-// Tries returns how many calls to a node have failed in a row.
-func (h *Hold) Tries(i int) int { return h.nodes[i].tries }

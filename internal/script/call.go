@@ -23,7 +23,6 @@ type Hold struct {
 	ID     string
 	Expiry time.Duration
 	Keys   []string // of the hold, and of the line
-	Vain   bool     // see [Hold.Take]
 }
 
 // Number is what a node tells others that it refuses of the holder: see [Answer.By].
@@ -38,13 +37,8 @@ func (h Hold) Number() (n int64) {
 	return n
 }
 
-// call leaves out what is empty at the end, since each argument costs the server as much as half a command.
-func (h Hold) call(s *Script, fence string, own ...string) Call {
-	args := append(append(make([]string, 0, 4+len(own)), string(h.Kind), h.ID, millis(h.Expiry), fence), own...)
-	for args[len(args)-1] == "" {
-		args = args[:len(args)-1]
-	}
-	return Call{Script: s, Keys: h.Keys, Args: args}
+func (h Hold) call(s *Script, fence int64, own ...string) Call {
+	return s.Call(h.Keys, append(append(make([]string, 0, 9), string(h.Kind), h.ID, millis(h.Expiry), text(fence)), own...)...)
 }
 
 // A Ticket is a place in the lines. The zero value is none.
@@ -57,19 +51,12 @@ type Ticket struct {
 // First is the place before all who wait, of a lock that is held on other nodes.
 const First = int64(-1)
 
-func (t Ticket) args() []string {
+// after returns the ticket's arguments after two others.
+func (t Ticket) after(first, second string) []string {
 	if t.Name == "" {
-		return nil
+		return []string{first, second}
 	}
-	place := ""
-	switch t.Place {
-	case 0:
-	case First:
-		place = "first"
-	default:
-		place = strconv.FormatInt(t.Place, 10)
-	}
-	return []string{t.Name, place, strconv.FormatInt(t.Waited.Microseconds(), 10)}
+	return []string{first, second, t.Name, text(t.Place), text(t.Waited.Microseconds())}
 }
 
 // Ticket returns the name of a ticket for this hold: a waiter that is given the lock has the claim time to come for it,
@@ -81,47 +68,42 @@ func (h Hold) Ticket(claim time.Duration, channel string) string {
 // Acquire takes the lock, or a place in line. fence is the token proposed, 0: none; run is how many tokens are wanted.
 // [Reply.Acquired] reads the reply.
 func (h Hold) Acquire(fence int64, run int, guard time.Duration, t Ticket) Call {
-	return h.call(acquire, strconv.FormatInt(fence, 10), append([]string{strconv.Itoa(run), millis(guard)}, t.args()...)...)
+	return h.call(acquire, fence, t.after(strconv.Itoa(run), millis(guard))...)
 }
 
 // Extend prolongs a hold, and keeps its token up.
-func (h Hold) Extend(token int64) Call { return h.call(extend, strconv.FormatInt(token, 10)) }
+func (h Hold) Extend(token int64) Call { return h.call(extend, token) }
 
 // Repair puts a hold back, until latest in us of the server's clock.
 func (h Hold) Repair(token int64, ticket string, latest int64) Call {
-	return h.call(repair, strconv.FormatInt(token, 10), ticket, strconv.FormatInt(latest, 10))
+	return h.call(repair, token, ticket, text(latest))
 }
 
-// Release gives a hold and its ticket back. For the rest nobody is to have the place; the successor waits on in the ticket's
-// place.
-func (h Hold) Release(ticket string, rest time.Duration, successor Ticket) Call {
+// Release gives a hold and its ticket back. plain is the token that [Hold.Take] proposed, 0: none. For the rest nobody is to have the
+// place; the successor waits on in the ticket's place.
+func (h Hold) Release(plain int64, ticket string, rest time.Duration, successor Ticket) Call {
 	reserved := ""
 	if rest > 0 {
 		reserved = millis(rest)
 	}
-	vain := "0"
-	if h.Vain {
-		vain = "1"
-	}
-	return h.call(release, vain, append([]string{ticket, reserved}, successor.args()...)...)
+	return h.call(release, plain, successor.after(ticket, reserved)...)
 }
 
 // Revoke takes a hold from its holder: nobody has the place before the holder has released, or the hold would have ended.
-func (h Hold) Revoke() Call { return h.call(release, "0", "", "all") }
+func (h Hold) Revoke() Call { return h.call(release, 0, "", "all") }
 
 // Available counts the permits that are free; see [Reply.Number].
-func (h Hold) Available() Call { return h.call(available, "0") }
+func (h Hold) Available() Call { return h.call(available, 0) }
 
-// Ask sends a message to each holder, whose id follows it.
-func (h Hold) Ask(channel, message string) Call { return h.call(ask, "0", channel, message) }
-
-// Tell sends a message.
-func (h Hold) Tell(channel, message string) Call { return h.call(tell, "0", channel, message) }
+// Ask sends a message, and after it the id of the hold; without one, a message for each holder.
+func (h Hold) Ask(channel, message string) Call { return h.call(ask, 0, channel, message) }
 
 // Inspect asks for the holders and the waiters; pages begin with 0. [Reply.Inspected] reads the reply.
-func (h Hold) Inspect(page int) Call { return h.call(inspect, "0", strconv.Itoa(page)) }
+func (h Hold) Inspect(page int) Call { return h.call(inspect, 0, strconv.Itoa(page)) }
+
+func text(n int64) string { return strconv.FormatInt(n, 10) }
 
 // millis rounds up: a node may keep a hold longer, not shorter.
 func millis(d time.Duration) string {
-	return strconv.FormatInt(int64((d+time.Millisecond-1)/time.Millisecond), 10)
+	return text(int64((d + time.Millisecond - 1) / time.Millisecond))
 }

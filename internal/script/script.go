@@ -10,8 +10,6 @@ import (
 	"errors"
 	"slices"
 	"strconv"
-	"strings"
-	"time"
 
 	"github.com/redlatch/redlatch/core"
 )
@@ -19,19 +17,20 @@ import (
 //go:embed lua/*.lua
 var files embed.FS
 
-// The arguments, by the names that the Lua knows them by.
+// The arguments that the scripts of a hold begin with, by the names that the Lua knows them by.
 const common = "kind, id, expiry, fence"
 
 // The scripts. Each is safe to run twice.
 var (
-	acquire   = verb("run, guard, ticket, place, waited", "head", "line", "acquire")
-	extend    = verb("", "head", "line", "extend")
-	repair    = verb("ticket, latest", "head", "line", "repair")
-	release   = verb("ticket, rest, successor, place, waited", "given", "head", "line", "release")
-	available = verb("", "head", "line", "available")
-	ask       = verb("channel, message", "head", "ask")
-	tell      = verb("channel, message", "tell")
-	inspect   = verb("page", "spell", "head", "inspect")
+	acquire   = join(common+", run, guard, ticket, place, waited", "head", "line", "acquire")
+	extend    = join(common, "head", "extend")
+	repair    = join(common+", ticket, latest", "head", "line", "repair")
+	release   = join(common+", ticket, rest, successor, place, waited", "head", "line", "release")
+	available = join(common, "head", "available")
+	ask       = join(common+", channel, message", "head", "ask")
+	inspect   = join(common+", page", "head", "inspect")
+	drop      = join("value", "drop")
+	probe     = join("index", "probe")
 )
 
 // A Script is Lua source with its SHA-1, by which servers cache it.
@@ -43,69 +42,60 @@ func New(source string) *Script {
 	return &Script{source, hex.EncodeToString(sum[:])}
 }
 
-// verb puts a script together.
-func verb(own string, parts ...string) *Script {
-	if own != "" {
-		own = ", " + own
-	}
-	lines := []string{"local " + common + own + " = unpack(ARGV)"}
+// join puts a script together of the names of its arguments, and files.
+func join(names string, parts ...string) *Script {
+	source := "local " + names + " = unpack(ARGV)"
 	for _, part := range parts {
 		text, err := files.ReadFile("lua/" + part + ".lua")
 		if err != nil {
 			panic(err) // the file is compiled in
 		}
-		lines = append(lines, string(text))
+		source += "\n" + string(text)
 	}
-	return New(strings.Join(lines, "\n"))
+	return New(source)
 }
 
-// SHA1 returns the hash by which servers know the script.
-func (s *Script) SHA1() string { return s.sha }
-
-// A Call is a script with its keys, which are of one lock, and its arguments.
+// A Call is commands that go to a node in this order, with the keys of one lock.
 type Call struct {
-	*Script
-	Keys, Args []string
-	Plain      Pipeline // commands in place of the script
-}
-
-// A Pipeline is commands that go to a node in this order, and the function that reads their replies, as many.
-type Pipeline struct {
+	Script   *Script // that the only command runs; nil: they are plain commands
+	Key      string  // the first one
 	Commands [][]string
-	Read     func(replies []any) (Reply, error)
+	Read     func(replies []any) (Reply, error) // as many as there are commands
 }
 
-// Pipeline returns what makes the call, alone or beside others: the plain commands, or else the script.
-func (c Call) Pipeline() Pipeline {
-	if c.Plain.Read != nil {
-		return c.Plain
+// Call returns a call of the script. It leaves out arguments that are empty at the end, since each costs the server as much as half a
+// command.
+func (s *Script) Call(keys []string, args ...string) Call {
+	words := append(make([]string, 0, 3+len(keys)+len(args)), "EVALSHA", s.sha, strconv.Itoa(len(keys)))
+	for len(args) > 0 && args[len(args)-1] == "" {
+		args = args[:len(args)-1]
 	}
-	evalsha := slices.Concat([]string{"EVALSHA", c.sha, strconv.Itoa(len(c.Keys))}, c.Keys, c.Args)
-	return Pipeline{Commands: [][]string{evalsha}, Read: integers}
+	return Call{s, keys[0], [][]string{append(append(words, keys...), args...)}, integers}
 }
 
-// Run sends the script by its hash and, to a node that does not know it, once more as source. sent is set to when that was.
-func (c Call) Run(ctx context.Context, node core.Scripter, sent *time.Time) (Reply, error) {
-	reply, err := node.EvalSha(ctx, c.sha, c.Keys, c.Args)
+// words returns the keys and the arguments of a script's call.
+func (c Call) words() (keys, args []string) {
+	count, _ := strconv.Atoi(c.Commands[0][2])
+	return slices.Clip(c.Commands[0][3 : 3+count]), c.Commands[0][3+count:]
+}
+
+// WithoutLine returns the call with the hold's key alone. A server of a cluster refuses to look at a key that is not there while the
+// slot is being moved.
+func (c Call) WithoutLine() Call {
+	keys, args := c.words()
+	return c.Script.Call(keys[:1], args...)
+}
+
+// Run sends the script by its hash. If the node does not know it, Run calls again and sends the source.
+func (c Call) Run(ctx context.Context, node core.Scripter, again func()) (Reply, error) {
+	keys, args := c.words()
+	reply, err := node.EvalSha(ctx, c.Script.sha, keys, args)
 	if errors.Is(err, core.ErrNoScript) {
-		*sent = time.Now()
-		reply, err = node.Eval(ctx, c.source, c.Keys, c.Args)
+		again()
+		reply, err = node.Eval(ctx, c.Script.source, keys, args)
 	}
-	if err == nil && len(reply) == 0 {
-		err = errEmpty
-	}
-	return reply, err
+	return filled(reply, err)
 }
 
-// Verb returns what a script is for, "acquire" for one, by its source; "": it is no script of a lock. Tests ask that.
-func Verb(source string) string {
-	for name, s := range map[string]*Script{
-		"acquire": acquire, "extend": extend, "repair": repair, "release": release,
-		"available": available, "ask": ask, "tell": tell, "inspect": inspect,
-	} {
-		if s.source == source {
-			return name
-		}
-	}
-	return ""
-}
+// Probe writes a node's index under a key, unless one is there. [Reply.Number] is the index that is.
+func Probe(key string, index int) Call { return probe.Call([]string{key}, strconv.Itoa(index)) }

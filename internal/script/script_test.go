@@ -9,7 +9,7 @@ import (
 
 // An argument stands where the Lua has its name.
 func TestArgumentsStandWhereTheirNamesDo(t *testing.T) {
-	h := Hold{Kind: Mutex, ID: "id", Expiry: 5 * time.Millisecond}
+	h := Hold{Kind: Mutex, ID: "id", Expiry: 5 * time.Millisecond, Keys: []string{"hold", "line"}}
 	place := Ticket{"ticket", 6, 7 * time.Microsecond}
 	for _, tt := range []struct {
 		name string
@@ -20,19 +20,20 @@ func TestArgumentsStandWhereTheirNamesDo(t *testing.T) {
 			map[string]string{"fence": "1", "run": "1", "guard": "0", "ticket": "ticket", "place": "6", "waited": "7"}},
 		{"extend", h.Extend(1), map[string]string{"fence": "1"}},
 		{"repair", h.Repair(1, "ticket", 2), map[string]string{"fence": "1", "ticket": "ticket", "latest": "2"}},
-		{"release", h.Release("mine", 2*time.Millisecond, place),
+		{"release", h.Release(0, "mine", 2*time.Millisecond, place),
 			map[string]string{"ticket": "mine", "rest": "2", "successor": "ticket", "place": "6", "waited": "7"}},
 		{"ask", h.Ask("channel", "message"), map[string]string{"channel": "channel", "message": "message"}},
 		{"inspect", h.Inspect(1), map[string]string{"page": "1"}},
 	} {
-		first, _, _ := strings.Cut(tt.call.source, "\n")
+		first, _, _ := strings.Cut(tt.call.Script.source, "\n")
 		names := strings.Split(strings.TrimSuffix(strings.TrimPrefix(first, "local "), " = unpack(ARGV)"), ", ")
 		tt.want["kind"], tt.want["id"], tt.want["expiry"] = "m", "id", "5"
-		if len(names) != len(tt.call.Args) || Verb(tt.call.source) != tt.name {
-			t.Fatalf("%s: got %q for %q", tt.name, tt.call.Args, names)
+		_, args := tt.call.words()
+		if len(names) != len(args) {
+			t.Fatalf("%s: got %q for %q", tt.name, args, names)
 		}
 		for name, want := range tt.want {
-			if got := tt.call.Args[slices.Index(names, name)]; got != want {
+			if got := args[slices.Index(names, name)]; got != want {
 				t.Errorf("%s: %s is %q, want %q", tt.name, name, got, want)
 			}
 		}

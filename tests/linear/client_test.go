@@ -40,14 +40,14 @@ type call struct {
 // run makes the call.
 func (c call) run(ctx context.Context, node core.Scripter, keys []string) ([]int64, error) {
 	h := script.Hold{Kind: c.kind, ID: c.id, Expiry: time.Duration(c.expiry) * time.Millisecond, Keys: keys}
-	sent := h.Release("", 0, script.Ticket{})
+	sent := h.Release(0, "", 0, script.Ticket{})
 	switch c.verb {
 	case "acquire":
 		sent = h.Acquire(c.fence, 1, 0, script.Ticket{})
 	case "extend":
 		sent = h.Extend(c.fence)
 	}
-	return sent.Run(ctx, node, new(time.Time))
+	return sent.Run(ctx, node, func() {})
 }
 
 // A history is what the clients of one lock did and saw.
@@ -226,13 +226,7 @@ func (n node) EvalSha(context.Context, string, []string, []string) ([]int64, err
 	return nil, core.ErrNoScript
 }
 
-// timed lets the quick release say when it ran, which the model wants to know.
-var timed = strings.NewReplacer(
-	"    return 1\n", "    local time = redis.call('TIME')\n    return {1, time[1] * 1000000 + time[2]}\n",
-)
-
 func (n node) Eval(ctx context.Context, source string, keys, args []string) ([]int64, error) {
-	source = timed.Replace(source)
 	if n.broken != nil {
 		source = strings.Replace(source, n.broken.old, n.broken.new, 1)
 	}

@@ -30,7 +30,7 @@ func (a *aliases) digest(caller Dice, label string, args []string) uint64 {
 		if _, id, is := strings.Cut(arg, "\n"); is { // of a ticket, whose channel has the provider's id
 			arg = id
 		}
-		if !isID(arg) {
+		if arg = owner(arg); !isID(arg) {
 			d = d.Named(nameless(arg))
 			continue
 		}
@@ -43,6 +43,14 @@ func (a *aliases) digest(caller Dice, label string, args []string) uint64 {
 		d = d.Of(uint64(alias))
 	}
 	return uint64(d)
+}
+
+// owner returns the id in the value of a mutex that plain commands took, and any other word as it is.
+func owner(word string) string {
+	if rest, is := strings.CutPrefix(word, "alone "); is {
+		_, word, _ = strings.Cut(rest, " ")
+	}
+	return word
 }
 
 // nameless is a word without the id of a provider, which ends the names of its channel and

@@ -102,8 +102,8 @@ func (n *Node) owners(name string) map[string]time.Duration {
 	left := map[string]time.Duration{}
 	switch n.redis.Type(name) {
 	case "string":
-		if owner, _ := n.redis.Get(name); !strings.HasPrefix(owner, "called ") {
-			left[owner] = n.redis.TTL(name)
+		if value, _ := n.redis.Get(name); !strings.HasPrefix(value, "called ") {
+			left[owner(value)] = n.redis.TTL(name)
 		}
 	case "zset":
 		scores, _ := n.redis.SortedSet(name)

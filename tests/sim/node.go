@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"slices"
 	"sync"
 	"time"
 
@@ -18,6 +19,8 @@ type answer struct {
 type Node struct {
 	Index int
 	Clock *Clock
+	// Deletes is the node's command that deletes a key if it has a value; "": it has none. Set it while no call is under way.
+	Deletes string
 
 	dice  Dice
 	stats *Stats
@@ -45,6 +48,7 @@ type message struct {
 // newNode starts an empty node.
 func newNode(index int, dice Dice, stats *Stats, clock *Clock) *Node {
 	n := &Node{Index: index, Clock: clock, dice: dice, stats: stats, subs: map[string][]*subscription{}, troubles: map[Fault]bool{}}
+	n.Deletes = deletions[dice.Named("deletes").N(len(deletions))]
 	n.resumed = make(chan struct{})
 	close(n.resumed)
 	n.boot()
@@ -124,8 +128,23 @@ func (n *Node) serve(args []string) any {
 	if isScript(args) {
 		n.stats.Scripts.Add(1)
 	}
+	switch {
+	case args[0] == n.Deletes:
+		n.stats.Deletions.Add(1)
+		return n.redis.Do("DELEX", args[1], "IFEQ", args[len(args)-1])
+	case slices.Contains(deletions, args[0]):
+		return ReplyError("ERR unknown command '" + args[0] + "'")
+	case isScript(args) && len(args) == 5 && owner(args[4]) != args[4]: // drop.lua, which tells what the server has
+		if reply := n.redis.Do(args...); reply != int64(1) {
+			return reply
+		}
+		return int64(1 + slices.Index(deletions, n.Deletes))
+	}
 	return n.redis.Do(args...)
 }
+
+// deletions are the commands by which servers delete a key if it has a value, as drop.lua counts them.
+var deletions = []string{"", "DELEX", "DELIFEQ"}
 
 // Run runs EVAL or EVALSHA on the node at once, past all faults, and returns the
 // integers that it replies with.

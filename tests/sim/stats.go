@@ -76,6 +76,7 @@ func (f Fault) String() string { return faultNames[f] }
 // concurrent use.
 type Stats struct {
 	Scripts   atomic.Int64 // run to their end by a node
+	Deletions atomic.Int64 // by DELEX or DELIFEQ
 	Calls     atomic.Int64 // made by clients
 	Published atomic.Int64 // messages, however many heard them
 	Delivered atomic.Int64 // messages, to each subscriber
@@ -111,6 +112,7 @@ func (s *Stats) AllFaults() int64 {
 // Add adds the figures of o to s.
 func (s *Stats) Add(o *Stats) {
 	s.Scripts.Add(o.Scripts.Load())
+	s.Deletions.Add(o.Deletions.Load())
 	s.Calls.Add(o.Calls.Load())
 	s.Published.Add(o.Published.Load())
 	s.Delivered.Add(o.Delivered.Load())

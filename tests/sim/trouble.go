@@ -143,7 +143,8 @@ var (
 
 // learnCommands reads the answer to COMMAND, which miniredis has from a real server.
 func learnCommands(s *server.Server) {
-	commands = map[string]command{}
+	deletes := command{write: true, first: 1, last: 1, step: 1}
+	commands = map[string]command{"delex": deletes, "delifeq": deletes}
 	for _, c := range s.Do("COMMAND").([]any) {
 		info := c.([]any) // name, arity, flags, first, last, step
 		is := func(flag string) bool { return slices.Contains(info[2].([]any), any(flag)) }

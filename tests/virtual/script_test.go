@@ -25,7 +25,7 @@ func (w *world) user(k kind, id string) user {
 
 // run returns how a script ends; its error is "" if there is none.
 func (u user) run(c script.Call) (status script.Status, err string) {
-	reply, failure := c.Run(u.Context(), u.node, new(time.Time))
+	reply, failure := c.Run(u.Context(), u.node, func() {})
 	if failure != nil {
 		return script.Not, failure.Error()
 	}
@@ -39,12 +39,12 @@ func TestReleaseThatComesTwice(t *testing.T) {
 		successor := script.Ticket{Name: b.Ticket(claim, "")}
 		a.run(a.Acquire(0, 1, 0, script.Ticket{}))
 		for range 3 {
-			a.run(a.Release("", 0, successor))
+			a.run(a.Release(0, "", 0, successor))
 			if got, err := b.run(b.Acquire(0, 1, 0, successor)); got != script.Done {
 				w.Errorf("the successor got %v, %s, want the lock", got, err)
 			}
 		}
-		a.run(a.Release("", 0, successor))
+		a.run(a.Release(0, "", 0, successor))
 		time.Sleep(2 * claim)
 		if got, err := b.run(b.Extend(0)); got != script.Done {
 			w.Errorf("extended: %v, %s: the successor's hold has ended before its time", got, err)
@@ -62,7 +62,7 @@ func TestGuardBindsTheFirstInLine(t *testing.T) {
 		time.Sleep(time.Hour)
 		a.run(a.Acquire(0, 1, guard, script.Ticket{}))
 		w.lose(w.Nodes[0])
-		a.run(a.Release("", 0, successor))
+		a.run(a.Release(0, "", 0, successor))
 		if got, err := b.run(b.Acquire(0, 1, guard, successor)); !strings.Contains(err, "GUARDED") {
 			w.Errorf("got %v, %s from a node that has just restarted, want what the guard says", got, err)
 		}
@@ -85,7 +85,7 @@ func TestLateRepair(t *testing.T) {
 				if got, err := a.run(a.Repair(0, "", latest)); got != want || len(w.holders(k, w.Nodes[0])) != int(want) {
 					w.Errorf("%s, %v too late: got %v, %s, want %v", k.name, late, got, err, want)
 				}
-				a.run(a.Release("", 0, script.Ticket{}))
+				a.run(a.Release(0, "", 0, script.Ticket{}))
 			}
 		})
 	}

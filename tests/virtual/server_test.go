@@ -265,7 +265,7 @@ func TestVerificationNeedsNoMemory(t *testing.T) {
 			next := tp.call
 			tp.call = func(verb string, pass func() ([]int64, error)) ([]int64, error) {
 				reply, err := next(verb, pass)
-				if verb == "" && err == nil && full.Load() && tp.node.Index < 2 {
+				if verb == "probe" && err == nil && full.Load() && tp.node.Index < 2 {
 					proved.Add(1)
 				}
 				return reply, err
@@ -292,7 +292,7 @@ func TestLateVerificationDoesNotCount(t *testing.T) {
 		w.untidy = true // a line stays for twice Expiry
 		c := w.client(redlatch.Options{Expiry: 10 * time.Minute}, func(tp *tap) {
 			tp.call = func(verb string, pass func() ([]int64, error)) ([]int64, error) {
-				if verb == "" {
+				if verb == "probe" {
 					time.Sleep(51 * time.Second)
 				}
 				return pass()

@@ -13,7 +13,6 @@ import (
 
 	"github.com/redlatch/redlatch"
 	"github.com/redlatch/redlatch/core"
-	"github.com/redlatch/redlatch/internal/script"
 	"github.com/redlatch/redlatch/tests/sim"
 	"github.com/redlatch/redlatch/tests/testkit"
 )
@@ -320,7 +319,7 @@ func (t *tap) EvalSha(context.Context, string, []string, []string) ([]int64, err
 }
 
 func (t *tap) Eval(ctx context.Context, source string, keys, args []string) ([]int64, error) {
-	verb := script.Verb(source)
+	verb := testkit.Verb(source)
 	if t.edit != nil {
 		source = t.edit(source)
 	}

@@ -3,12 +3,11 @@
 -- run        how many tokens are wanted, one after the other
 -- guard      the restart guard in ms; 0: none
 -- ticket     empty: does not wait
--- place      when the waiter came, in us of the server's clock; empty: not known
+-- place      when the waiter came, in us of the server's clock; 0: not known; -1: before all
 -- waited     us
 -- Reply granted  1, TIME, token (the last of the run), slot (-1: none)
 --       refused  0, TIME, ms until this one should look again (-1: when it is called), place in line (-1: none), 1 if the
---                ticket was not there before, a number for the holder, the same on all
---                nodes; 2^40: others wait
+--                ticket was not there before, a number for the holder, the same on all nodes; 2^40: others wait
 --       -3, TIME, the restart guard in force
 --
 -- Run twice: the second run finds the place its own, and the ticket in line. If it was given back in between, an id
@@ -33,28 +32,24 @@ if guard > 0 then
   end
 end
 
+local free = false
 if has(kind, id) ~= 1 then
-  if not first() and fits(kind) and (ticket == '' or not resting()) then
-    put(kind, id, expiry)
+  if fits(kind) and not first() and (ticket == '' or not resting()) then
+    free = true
   else
     if ticket ~= '' then joined = join(ticket, place, waited) end
     pass()
   end
 end
-if has(kind, id) == 1 then
+if free or has(kind, id) == 1 then
   put(kind, id, expiry)
   call('ZREM', L, 'watch')
   if fence == '0' then return {1, now, 0, -1} end
   local p = tonumber(fence)
   if math.abs(p - now) > 1000000 then p = now end
   local token = math.max(last + 1, p) + run - 1
-  if token - now > 86400000000 then return tooFar() end
-  call('ZADD', L, text(token), 'token')
-  lasts(token)
-  if tonumber(kind) then return {1, now, token, slot(kind, id)} end
-  call('ZREMRANGEBYSCORE', L, '1000000000000000', '(' .. text(token)) -- of holders that have died
-  call('ZADD', L, text(token), id)
-  return {1, now, token, -1}
+  if token - now > day then return tooFar() end
+  return {1, now, token, mint(kind, id, token)}
 end
 
 local left
@@ -77,7 +72,7 @@ if rank >= 0 and left >= 0 and left < 300 then
 elseif rank > 1 then
   left = -1
 end
-local by, holder = 0, kind == 'm' and call('GET', K) or kind ~= 'm' and call('ZRANGE', K, 0, 0)[1] or ''
-for i = 1, math.min(#holder, 40) do by = (by * 31 + string.byte(holder, i)) % 1099511627776 end
-if first() then by = 1099511627776 end
+if rank >= 0 or first() then return {0, now, left, rank, joined, 1099511627776} end
+local by, who = 0, holder or kind ~= 'm' and call('ZRANGE', K, 0, 0)[1] or ''
+for i = 1, math.min(#who, 40) do by = (by * 31 + string.byte(who, i)) % 1099511627776 end
 return {0, now, left, rank, joined, by}

@@ -1,4 +1,4 @@
--- head.lua: what every script begins with. The line before it names the arguments.
+-- head.lua: what the scripts of a hold begin with. The line before it names the arguments.
 --
 -- KEYS  1 the hold
 --       2 the line; left out where it may be at another server of a cluster, or need not exist
@@ -11,7 +11,8 @@
 -- The hold of a mutex is a string, as every SET NX PX lock has it. Other holds are members of a sorted
 -- set, scored with the server's time in ms at which they end: permits by their id, readers and writers
 -- with their kind before it. A hold that is over and still has its place has "reserved " before its id,
--- or half a ms more; a place that is kept for a called waiter has "called ", or a quarter.
+-- or half a ms more; a place that is kept for a called waiter has "called ", or a quarter. A mutex that
+-- plain commands took has "alone " and its token there, until somebody waits.
 --
 -- The line is one sorted set:
 --   score below 0         a waiter: "kind claim channel\nid", first come first
@@ -19,8 +20,7 @@
 --   2^32 and more         "limit": as of the last permit
 --   10^12 and more        "guard": the restart guard in ms
 --                         "watch": until when, in ms, a waiter looks whether the called one comes
---                         "busy": since when, in ms, waiters have a mutex from hand to hand
---                         "rest": until when, in ms, it is left free for other libraries
+--                         "gap": when, in ms, a mutex that is passed on is left free for other libraries
 --   10^15 and more        "token": the highest fencing token; and the holder's, by the id of a mutex or writer
 --
 -- A server whose memory is full refuses a command that may need some, unless the script has written
@@ -34,6 +34,10 @@ local time = call('TIME') -- once: on some servers it moves within a script
 local now = time[1] * 1000000 + time[2]
 local ms = math.floor(now / 1000)
 
+local holder = kind == 'm' and call('GET', K) -- of a mutex; what changes the key changes this, too
+local alone, taker = string.match(holder or '', '^alone (%d+) (.*)')
+holder = taker or holder
+
 local function text(n) return string.format('%.0f', n) end
 
 -- outlive raises a key's TTL and never lowers it.
@@ -44,48 +48,34 @@ local function member(kd, who) return (kd == 'w' or kd == 'r') and kd .. who or 
 
 -- has returns 1 if the id has the place, -2 if it is only reserved, and else 0.
 local function has(kd, who)
-  if kd == 'm' then
-    local holder = call('GET', K)
-    return (holder == who or holder == 'called ' .. who) and 1 or holder == 'reserved ' .. who and -2 or 0
-  end
+  if kd == 'm' then return (holder == who or holder == 'called ' .. who) and 1 or holder == 'reserved ' .. who and -2 or 0 end
   local ends = tonumber(call('ZSCORE', K, member(kd, who)) or '0')
   return ends <= ms and 0 or ends % 1 == 0.5 and -2 or 1
 end
 
--- put lets the id have the place for d ms, or prolongs that.
-local function put(kd, who, d)
+-- set lets the id have the place for d ms, in a state: none, "called " or "reserved ".
+local function set(kd, who, d, state)
   if kd == 'm' then
-    local holder = call('GET', K)
-    if holder then outlive(K, d) end -- needs no memory
-    if holder ~= who then call('SET', K, who, 'PX', d) end
-  else
-    local key = member(kd, who)
-    local ends = call('ZSCORE', K, key)
-    if ends then outlive(K, d) end
-    call('ZADD', K, text(math.max(ms + d, tonumber(ends or '0'))), key)
-    outlive(K, d)
+    holder, alone = state .. who, nil
+    return call('SET', K, holder, 'PX', d)
   end
-end
-
--- keep keeps the place for a called waiter, for 2 s at most. If a place is kept for longer, the clock was set back since, and
--- fits takes it away.
-local function keep(kd, who, d)
-  if kd == 'm' then return call('SET', K, 'called ' .. who, 'PX', d) end
-  call('ZADD', K, string.format('%.2f', ms + d + 0.25), member(kd, who))
+  call('ZADD', K, text(ms + d) .. (state == 'called ' and '.25' or state == 'reserved ' and '.5' or ''), member(kd, who))
   outlive(K, d)
 end
-local longest = 2100
 
--- drop takes the place from the id.
-local function drop(kd, who)
-  if kd == 'm' then call('DEL', K) else call('ZREM', K, member(kd, who)) end
-  if L then call('ZREM', L, who) end -- its slot, or its token
+-- put lets the id have the place for d ms, or prolongs that.
+local function put(kd, who, d)
+  local ends = kd ~= 'm' and call('ZSCORE', K, member(kd, who))
+  if ends or holder == who then outlive(K, d) elseif holder then call('DEL', K) end -- needs no memory
+  if holder ~= who then set(kd, who, math.max(d, math.ceil((ends or 0) - ms)), '') end
 end
+
+-- A place is kept for a called waiter for 2 s at most. If it is kept for longer, the clock was set back since.
+local longest = 2100
 
 -- fits reports whether there is room for one more of a kind. A permit counts against the limit of the caller that wants it.
 local function fits(kd)
   if kd == 'm' then
-    local holder = call('GET', K)
     if holder and string.sub(holder, 1, 7) == 'called ' and call('PTTL', K) > longest then holder = call('DEL', K) == 0 end
     return not holder
   end
@@ -108,18 +98,15 @@ local function lasts(token) outlive(L, math.max(150000, 2 * expiry) + math.max(0
 
 local function counter() return tonumber(call('ZSCORE', L, 'token') or '0') end
 
-local function tooFar()
-  return redis.error_reply('ERR the fencing counter of ' .. K .. ' is more than a day ahead of the clock')
-end
+local day = 86400000000
+local function tooFar() return redis.error_reply('ERR the fencing counter of ' .. K .. ' is more than a day ahead of the clock') end
 
 -- raise makes the counter at least the holder's token; it returns an error where that is days ahead.
 local function raise()
   if not L then return nil end
   local have, token = counter(), tonumber(fence)
-  if token > have then
-    if token - now > 86400000000 then return tooFar() end
-    call('ZADD', L, fence, 'token')
-  end
+  if token > have and token - now > day then return tooFar() end
+  if token > have then call('ZADD', L, fence, 'token') end
   if token > 0 and not tonumber(kind) then call('ZADD', L, fence, id) end
   if token > 0 or call('EXISTS', L) == 1 then lasts(math.max(have, token)) end
 end

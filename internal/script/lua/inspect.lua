@@ -4,7 +4,7 @@
 --       what    1 the only holder; 2 a holder beside others; 3 waits to be the only one; 4 waits to hold beside others
 --       when    holder: ms until the hold ends, -1: it does not; waiter: us for which it has waited
 --       number  holder: the slot of a permit, the token of an only holder, -1: none; waiter: 1 if it is called
---       id      by spell.lua
+--       id      its length, and six bytes in each integer
 --
 -- Run twice: it reads twice.
 
@@ -12,8 +12,13 @@ local from, reply = page * 64, {1, now, (call('ZSCORE', L, 'limit') or 429496729
 
 local function tell(kd, waits, when, number, who)
   local what = (waits and 3 or 1) + ((kd == 'm' or kd == 'w') and 0 or 1)
-  for _, n in ipairs({what, when, number}) do reply[#reply + 1] = n end
-  spell(reply, string.sub(who, 1, 512)) -- another program may keep anything there
+  who = string.sub(who, 1, 512) -- another program may keep anything there
+  for _, n in ipairs({what, when, number, #who}) do reply[#reply + 1] = n end
+  for i = 1, #who, 6 do
+    local six = 0
+    for j = i, math.min(i + 5, #who) do six = six * 256 + string.byte(who, j) end
+    reply[#reply + 1] = six
+  end
 end
 
 local function read(key, low, high)
@@ -23,9 +28,10 @@ local function read(key, low, high)
 end
 
 if kind == 'm' then
-  local holder = from == 0 and call('GET', K)
-  local called = holder and string.match(holder, '^called (.*)')
-  if holder then tell(kind, called, called and 0 or call('PTTL', K), called and 1 or tonumber(call('ZSCORE', L, holder) or '-1'), called or holder) end
+  local called = string.match(holder or '', '^called (.*)')
+  if holder and from == 0 then
+    tell(kind, called, called and 0 or call('PTTL', K), called and 1 or tonumber(alone or call('ZSCORE', L, holder) or '-1'), called or holder)
+  end
 else
   local held = read(K, text(ms + 1), '+inf')
   for i = 1, #held, 2 do

@@ -6,12 +6,16 @@ local function first() return call('ZRANGEBYSCORE', L, '-inf', '(0', 'LIMIT', 0,
 -- the same on all nodes, unless it is off this server's clock. It returns 1 if the ticket was not there.
 local function join(who, place, waited)
   local joined = 0
-  if place == 'first' then
+  if alone then -- its holder must not delete the key, and does not find its value now
+    call('SET', K, holder, 'KEEPTTL')
+    call('ZADD', L, alone, holder)
+  end
+  if place == '-1' then
     call('ZADD', L, '-9000000000000000', who)
   elseif not call('ZSCORE', L, who) then
     joined = 1
     local came = now - waited
-    if place ~= '' and math.abs(place - came) < 1000000 then came = tonumber(place) end
+    if math.abs(place - came) < 1000000 then came = tonumber(place) end
     -- If the last one in line is still to come, the clock was set back. The line keeps its order, before all who come now.
     local last = call('ZREVRANGEBYSCORE', L, '(0', '-inf', 'WITHSCORES', 'LIMIT', 0, 1)[2]
     local ahead = last and last + 9000000000000000 - now or 0
@@ -50,41 +54,49 @@ local function slot(limit, who)
   return free
 end
 
+-- mint stores the token of a new holder, and returns its slot; -1: it has none.
+local function mint(kd, who, token)
+  local score = text(token)
+  call('ZADD', L, score, 'token', score, tonumber(kd) and 'token' or who)
+  lasts(token)
+  if tonumber(kd) then return slot(kd, who) end
+  call('ZREMRANGEBYSCORE', L, '1000000000000000', '(' .. score) -- of holders that have died
+  return -1
+end
+
 -- resting reports whether a free mutex is left alone. Other libraries would never find it free: when waiters have had it from hand
 -- to hand for 1 s, they have 5 ms.
 local function resting(contended)
   if kind ~= 'm' then return false end
-  local rest = tonumber(call('ZSCORE', L, 'rest') or '0')
-  if ms < rest and rest <= ms + 5 then return true end
-  if rest > 0 then call('ZREM', L, 'rest') end
-  local since = tonumber(call('ZSCORE', L, 'busy') or '0')
-  if since == 0 or since > ms then -- the clock may have been set back
-    if contended then call('ZADD', L, text(ms), 'busy') end
+  local left = (call('ZSCORE', L, 'gap') or 2 * ms) - ms
+  if left > 1005 then -- there is none, or the clock was set back
+    if contended then call('ZADD', L, text(ms + 1000), 'gap') end
     return false
   end
-  if ms < since + 1000 then return false end
-  call('ZREM', L, 'busy')
-  call('ZADD', L, text(ms + 5), 'rest')
-  return true
+  if left <= 0 then call('ZADD', L, text(ms + 1005), 'gap') end
+  return left <= 0 or left > 1000
 end
 
--- pass gives what is free to all who come first and fit. Each has its claim time to come for it, and is told.
+-- pass gives what is free to all who come first and fit. Each has its claim time to come for it, and is told. It returns
+-- whether anybody waited.
 local function pass()
-  while true do
-    local head = first()
-    if not head then return end
+  local head = first()
+  local waited = head ~= nil
+  while head do
     local kd, claim, channel, who = string.match(head, '^(%w+) (%d+) (.*)\n(.*)$')
-    if not fits(kd) then return end
+    if not fits(kd) then break end
     local free = resting(true)
     if not free then
       call('ZREM', L, head)
       if has(kd, who) == 0 then -- else a release that came twice has put it in line again
-        keep(kd, who, tonumber(claim))
+        set(kd, who, tonumber(claim), 'called ')
         if tonumber(kd) then slot(kd, who) end
       end
     end
     -- A missing right to publish must not fail a script that has already written.
     if channel ~= '' and who ~= id then redis.pcall('PUBLISH', channel, who) end
-    if free then return end
+    if free or kd == 'm' then break end
+    head = first()
   end
+  return waited
 end

@@ -1,9 +1,9 @@
 -- release.lua: gives back what an id has, the lock and its place in line. The lock goes to the first in line.
 --
--- fence      1: plain commands were in vain, and may have left the line too little time
+-- fence      not 0: plain commands were sent, and may have left the line too little time
 -- ticket     its place in line; empty: none
 -- rest       ms for which nobody else may have the place; empty: none; all: until the hold would have ended
--- successor       a ticket that waits on in its place; empty: none. place and waited are as for acquire
+-- successor  a ticket that waits on in its place; empty: none. place and waited are as for acquire
 -- Reply 1 given back, 0 was not there; TIME
 --
 -- Run twice: nothing is left to give back. A successor that has left meanwhile is called in vain, once.
@@ -17,21 +17,16 @@ if had ~= 0 and rest ~= '' then
   if rest ~= 'all' then left = had == 1 and tonumber(rest) or math.min(left, rest) end
   left = math.max(1, left) -- a key may have a TTL of 0 for its last ms
   outlive(K, left) -- needs no memory
-  if kind == 'm' then
-    call('SET', K, 'reserved ' .. id, 'PX', left)
-  else
-    call('ZADD', K, string.format('%.1f', ms + left + 0.5), member(kind, id))
-  end
+  set(kind, id, left, 'reserved ')
 elseif had ~= 0 then
-  drop(kind, id)
+  if kind == 'm' then call('DEL', K) else call('ZREM', K, member(kind, id)) end
+  holder, alone = false, nil
 end
 if L then
-  if fence == '1' then lasts(counter()) end
-  if kind == 'm' then call('ZREM', L, id) end -- of plain commands that came too late
-  if ticket ~= '' then call('ZREM', L, ticket) end
+  call('ZREM', L, ticket, (kind == 'm' or rest == '') and id or '') -- and its slot, or its token
+  if fence ~= '0' then lasts(counter()) end
   if successor ~= '' then join(successor, place, waited) end
-  if not first() then call('ZREM', L, 'busy') end -- it is free now
-  pass()
+  if not pass() and kind == 'm' then call('ZREM', L, 'gap') end -- it is free now
   -- The first waiter was told when the hold would have ended: it asks again.
   local channel, who = string.match(rest ~= '' and rest ~= 'all' and first() or '', '^%w+ %d+ (.+)\n(.*)$')
   if who then redis.pcall('PUBLISH', channel, who) end

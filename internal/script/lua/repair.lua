@@ -10,7 +10,7 @@
 
 if now >= tonumber(latest) then return {0, now} end
 if has(kind, id) ~= 1 and not fits(kind) then
-  join(ticket, 'first')
+  join(ticket, '-1')
   return {0, now}
 end
 put(kind, id, expiry)

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/redlatch/redlatch/core"
-	"github.com/redlatch/redlatch/internal/script"
+	"github.com/redlatch/redlatch/tests/testkit"
 )
 
 // node is what a spy stands before.
@@ -49,7 +49,7 @@ func (s *spy) EvalSha(ctx context.Context, sha string, keys, args []string) ([]i
 }
 
 func (s *spy) Eval(ctx context.Context, source string, keys, args []string) ([]int64, error) {
-	verb := script.Verb(source)
+	verb := testkit.Verb(source)
 	sum := sha1.Sum([]byte(source))
 	s.mu.Lock()
 	s.verbs[hex.EncodeToString(sum[:])] = verb

@@ -56,7 +56,7 @@ func (s *server) EvalSha(context.Context, string, []string, []string) ([]int64, 
 func (s *server) Eval(_ context.Context, source string, keys, _ []string) ([]int64, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.known[script.New(source).SHA1()] = true
+	s.known[script.New(source).Call(keys).Commands[0][1]] = true
 	return []int64{int64(len(keys[0]))}, nil
 }
 
@@ -65,14 +65,15 @@ func (s *server) Eval(_ context.Context, source string, keys, _ []string) ([]int
 func TestCallsGoTogether(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := &server{answer: make(chan struct{}), known: map[string]bool{}}
-		set, err := New([]core.Scripter{s}, Options{Expiry: 10 * time.Second})
+		set, err := New([]core.Scripter{s}, Options{Expiry: 10 * time.Second}, nobody{})
 		if err != nil {
 			t.Fatal(err)
 		}
 		defer set.Close()
 		lua := script.New("return #KEYS[1]")
 		plain := func(key string) script.Call {
-			return script.Call{Keys: []string{key}, Plain: script.Pipeline{
+			return script.Call{
+				Key:      key,
 				Commands: [][]string{{"SET", key, "id", "NX"}, {"ZCARD", key + ":line"}},
 				Read: func(replies []any) (script.Reply, error) {
 					if len(replies) != 2 || replies[1].(int64) != replies[0].(int64)+1 {
@@ -80,23 +81,23 @@ func TestCallsGoTogether(t *testing.T) {
 					}
 					return script.Reply{int64(len(key))}, nil
 				},
-			}}
+			}
 		}
 		var calls sync.WaitGroup
 		call := func(c script.Call) {
 			calls.Go(func() {
 				reply, err := set.Nodes[0].RunPromptly(context.Background(), nil, c)
-				if want := (script.Reply{int64(len(c.Keys[0]))}); err != nil || !slices.Equal(reply, want) {
-					t.Errorf("%s: got %v, %v, want %v", c.Keys[0], reply, err, want)
+				if want := (script.Reply{int64(len(c.Key))}); err != nil || !slices.Equal(reply, want) {
+					t.Errorf("%s: got %v, %v, want %v", c.Key, reply, err, want)
 				}
 			})
 			synctest.Wait()
 		}
 		call(plain("a"))
 		call(plain("bb"))
-		call(script.Call{Script: lua, Keys: []string{"ccc"}})
+		call(lua.Call([]string{"ccc"}))
 		call(plain("dddd"))
-		call(script.Call{Script: lua, Keys: []string{"eeeee"}})
+		call(lua.Call([]string{"eeeee"}))
 		left := make(chan struct{})
 		close(left)
 		if _, err := set.Nodes[0].RunPromptly(context.Background(), left, plain("nobody")); err != ErrLeft {
@@ -121,15 +122,16 @@ func (*short) Pipeline(context.Context, [][]string) ([]any, error) { return []an
 
 // A Scripter that loses a reply is in error, and not the next caller's.
 func TestRepliesAreCounted(t *testing.T) {
-	set, err := New([]core.Scripter{&short{}}, Options{Expiry: 10 * time.Second})
+	set, err := New([]core.Scripter{&short{}}, Options{Expiry: 10 * time.Second}, nobody{})
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer set.Close()
-	c := script.Call{Keys: []string{"k"}, Plain: script.Pipeline{
+	c := script.Call{
+		Key:      "k",
 		Commands: [][]string{{"GET", "k"}, {"GET", "k"}},
 		Read:     func([]any) (script.Reply, error) { return nil, errors.New("read") },
-	}}
+	}
 	if _, err := set.Nodes[0].RunPromptly(context.Background(), nil, c); err == nil || !strings.Contains(err.Error(), "1 replies to 2 commands") {
 		t.Errorf("got %v, want an error that counts the replies", err)
 	}
