@@ -19,7 +19,7 @@ import (
 // every script may run twice.
 //
 // If many callers wrote at once, they would keep both sides busy. So a batcher allows a server few writes at a time.
-// Later calls wait, and all go together when one of the writes has been answered: no call waits for a timer, and a single
+// Later calls wait, and go together when one of the writes has been answered: no call waits for a timer, and a single
 // caller does not wait at all. They are one pipeline, in which each command has the keys of one lock only: a proxy that spreads keys
 // over several servers sends each command to the server of its first key.
 
@@ -31,8 +31,8 @@ var (
 	ErrLeft = errors.New("not asked before the caller left")
 )
 
-// maxTogether is how many calls go together.
-const maxTogether = 64
+// Half of the calls that wait go together, within these bounds: so the server has the other half while this process reads the answers.
+const minTogether, maxTogether = 20, 128
 
 // writePause is the time in which one more write may be under way: over a way of milliseconds
 // many calls cost nobody anything, and waiting would.
@@ -53,7 +53,8 @@ type batcher struct {
 // A request is a call that may go together with others.
 type request struct {
 	script.Call
-	comes chan []*request // of capacity 1: nil: the call has been made; else its caller makes all of these
+	turn  chan struct{} // closed when the call has been made, or its caller is to make it
+	makes []*request    // in that case: all that go together, this one first
 	reply script.Reply
 	err   error
 }
@@ -62,7 +63,6 @@ type request struct {
 // or with [ErrLeft] when leave is closed before the call was sent.
 func (n *Node) RunPromptly(values context.Context, leave <-chan struct{}, c script.Call) (script.Reply, error) {
 	all, route, r := &n.batchers, n.pipeliner.Route(c.Key), &request{Call: c}
-	together := []*request{r}
 	all.mu.Lock()
 	b := all.of[route]
 	if b == nil {
@@ -72,24 +72,25 @@ func (n *Node) RunPromptly(values context.Context, leave <-chan struct{}, c scri
 	if b.writes < 2+int(n.Health.quickest.Load()/int64(writePause)) {
 		b.writes++
 		all.mu.Unlock()
+		r.makes = []*request{r}
 	} else {
-		r.comes = make(chan []*request, 1)
+		r.turn = make(chan struct{})
 		b.waiting = append(b.waiting, r)
 		all.mu.Unlock()
 		select {
-		case together = <-r.comes:
+		case <-r.turn:
 		case <-leave:
 			if all.leave(b, r) {
 				return nil, ErrLeft
 			}
-			together = <-r.comes
+			<-r.turn
 		}
 	}
-	if together != nil {
-		n.runAll(values, together)
+	if r.makes != nil {
+		n.runAll(values, r.makes)
 		all.landed(b, r.err == ErrSlow)
-		for _, other := range together[1:] {
-			other.comes <- nil
+		for _, other := range r.makes[1:] {
+			close(other.turn)
 		}
 	}
 	return r.reply, r.err
@@ -111,14 +112,15 @@ func (all *batchers) leave(b *batcher, r *request) bool {
 func (all *batchers) landed(b *batcher, late bool) {
 	all.mu.Lock()
 	defer all.mu.Unlock()
-	if count := min(len(b.waiting), maxTogether); count > 0 && !late {
-		b.waiting[0].comes <- b.waiting[:count:count]
-		b.waiting = b.waiting[count:]
+	if count := min(len(b.waiting), max(len(b.waiting)/2, minTogether), maxTogether); count > 0 && !late {
+		first := b.waiting[0]
+		first.makes, b.waiting = b.waiting[:count:count], b.waiting[count:]
+		close(first.turn)
 		return
 	}
 	for _, r := range b.waiting {
 		r.err = ErrSlow
-		r.comes <- nil
+		close(r.turn)
 	}
 	b.waiting = nil
 	b.writes--
@@ -131,7 +133,7 @@ func (n *Node) runAll(values context.Context, requests []*request) {
 	patience := n.Health.patience()
 	ctx := &CallContext{Context: n.prompt.after(patience, patience/4), Values: values, early: true}
 	for len(requests) > 0 {
-		commands := slices.Clip(requests[0].Commands)
+		commands := slices.Grow(requests[0].Commands, 4*(len(requests)-1))
 		for _, r := range requests[1:] {
 			commands = append(commands, r.Commands...)
 		}
