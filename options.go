@@ -62,6 +62,14 @@ type Options struct {
 	// 0, or at least Expiry and at least 7 s. Default: 0, no guard.
 	RestartGuard time.Duration
 
+	// GrantByMessage lets a waiter hold the lock as soon as it is told of its turn, without asking the
+	// server again. That saves a round trip in each hand-over, which matters only for a lock that is
+	// held for about as long. The price: if a waiter's machine dies or its process is stopped, and its
+	// turn comes within Expiry / 10 of its arrival, the lock is unused for Expiry and not for 100 ms.
+	// The Redis user needs PUBSUB NUMSUB. Clients of one name need not agree on it.
+	// Only with one node, and without RestartGuard. Default: false.
+	GrantByMessage bool
+
 	// KeyPrefix is put before every name to make its key. Default: none.
 	KeyPrefix string
 
@@ -77,8 +85,8 @@ type Options struct {
 	Observer func(observe.Event)
 }
 
-// resolve fills in the defaults, or returns an error for a field that is out of its bounds. o may be nil.
-func (o *Options) resolve() (cluster.Options, error) {
+// resolve fills in the defaults, or returns an error for a field that is out of its bounds on so many nodes. o may be nil.
+func (o *Options) resolve(nodes int) (cluster.Options, error) {
 	var r Options
 	if o != nil {
 		r = *o
@@ -101,6 +109,11 @@ func (o *Options) resolve() (cluster.Options, error) {
 	}
 	if !utf8.ValidString(r.Label) || strings.ContainsFunc(r.Label, func(c rune) bool { return !unicode.IsPrint(c) }) {
 		return cluster.Options{}, fmt.Errorf("%w: Options.Label is %q, characters that can be printed wanted", ErrInvalid, r.Label)
+	}
+
+	if r.GrantByMessage && (nodes > 1 || r.RestartGuard != 0) {
+		return cluster.Options{}, fmt.Errorf("%w: Options.GrantByMessage is set with %d nodes and a RestartGuard of %v, 1 node and no guard wanted",
+			ErrInvalid, nodes, r.RestartGuard)
 	}
 
 	const year = 8760 * time.Hour
@@ -129,7 +142,7 @@ func (o *Options) resolve() (cluster.Options, error) {
 	return cluster.Options{
 		Expiry: r.Expiry, ExtensionCadence: r.ExtensionCadence, MinValidity: r.MinValidity,
 		MinBusyWait: r.MinBusyWait, MaxBusyWait: r.MaxBusyWait, RestartGuard: r.RestartGuard,
-		KeyPrefix: r.KeyPrefix, Label: r.Label, Observer: r.Observer,
+		GrantByMessage: r.GrantByMessage, KeyPrefix: r.KeyPrefix, Label: r.Label, Observer: r.Observer,
 		Failure: func(node int, addr string, err error) error { return &NodeError{node, addr, err} },
 	}, nil
 }

@@ -15,7 +15,7 @@ import (
 
 func TestOptionsDefaults(t *testing.T) {
 	for name, opts := range map[string]*Options{"nil": nil, "zero": {}} {
-		got, err := opts.resolve()
+		got, err := opts.resolve(1)
 		if err != nil {
 			t.Fatalf("%s: %v", name, err)
 		}
@@ -28,7 +28,7 @@ func TestOptionsDefaults(t *testing.T) {
 		}
 	}
 	opts := &Options{Expiry: time.Second}
-	if _, err := opts.resolve(); err != nil || opts.MinValidity != 0 || opts.ExtensionCadence != 0 || opts.Label != "" {
+	if _, err := opts.resolve(1); err != nil || opts.MinValidity != 0 || opts.ExtensionCadence != 0 || opts.Label != "" {
 		t.Errorf("got %v, and the caller's options are now %+v, want them unchanged", err, opts)
 	}
 }
@@ -110,7 +110,7 @@ func FuzzOptions(f *testing.F) {
 			Expiry: time.Duration(expiry), MinValidity: time.Duration(minValidity), ExtensionCadence: time.Duration(cadence),
 			MinBusyWait: time.Duration(minWait), MaxBusyWait: time.Duration(maxWait), RestartGuard: time.Duration(guard),
 		}
-		got, err := given.resolve()
+		got, err := given.resolve(1)
 		if err != nil {
 			if !errors.Is(err, ErrInvalid) || !strings.Contains(err.Error(), "Options.") || !strings.Contains(err.Error(), "wanted") {
 				t.Errorf("got %v, want %v that names field and bound", err, ErrInvalid)

@@ -23,7 +23,7 @@ type Provider struct{ group *engine.Group }
 // serve, or if an option is out of its bounds. The first call of a lock finds out whether two
 // nodes are the same server.
 func New(opts *Options, nodes ...Scripter) (*Provider, error) {
-	opt, err := opts.resolve()
+	opt, err := opts.resolve(len(nodes))
 	if err != nil {
 		return nil, err
 	}

@@ -164,7 +164,7 @@ func (n *Node) Pipeline(ctx context.Context, commands [][]string) ([]any, error)
 func (n *Node) start() {
 	late := time.Duration(n.restarts) * time.Millisecond
 	n.redis = server.New(func() time.Time { return time.Now().Add(late) })
-	n.redis.Publish = n.publish
+	n.redis.Publish, n.redis.Subscribers = n.publish, n.subscribers
 	if n.calls == nil {
 		n.calls = map[string]int{}
 	}
@@ -193,6 +193,16 @@ func (n *Node) count(command []string) {
 	if purpose != "" {
 		n.calls[purpose]++
 	}
+}
+
+// subscribers counts them. It is called with mu held.
+func (n *Node) subscribers(channel string) (count int) {
+	for l := range n.listeners {
+		if l.channel == channel {
+			count++
+		}
+	}
+	return count
 }
 
 // publish sends a message to the subscribers. It is called with mu held.

@@ -11,6 +11,7 @@ type Options struct {
 	Expiry, ExtensionCadence, MinValidity  time.Duration
 	MinBusyWait, MaxBusyWait, RestartGuard time.Duration
 
+	GrantByMessage   bool
 	KeyPrefix, Label string
 	Observer         func(observe.Event) // nil: there is none
 

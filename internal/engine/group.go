@@ -10,6 +10,7 @@ import (
 	"github.com/redlatch/redlatch/core"
 	"github.com/redlatch/redlatch/internal/cluster"
 	"github.com/redlatch/redlatch/internal/quorum"
+	"github.com/redlatch/redlatch/internal/script"
 )
 
 // A Group is the node set of a provider, with the callers of this process that wait for its locks.
@@ -45,13 +46,14 @@ func (g *Group) Close() error { return g.set.Close() }
 func (g *Group) Same(other *Group) bool { return g.set.Same(other.set) }
 
 // Hear takes the message that a ticket was called.
-func (g *Group) Hear(id string) {
+func (g *Group) Hear(message string) {
+	id, got := script.Message(message)
 	g.heard.Store(g.set.Mono())
 	g.mu.Lock()
 	h := g.holds[id]
 	g.mu.Unlock()
 	if h != nil {
-		h.called(true)
+		h.called(&got)
 	}
 }
 
@@ -61,7 +63,7 @@ func (g *Group) Rouse() {
 	all := slices.Collect(maps.Values(g.holds))
 	g.mu.Unlock()
 	for _, h := range all {
-		h.called(false)
+		h.called(nil)
 	}
 }
 

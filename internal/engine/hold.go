@@ -54,15 +54,19 @@ func (l *Lock) newHold(ctx context.Context) *hold {
 	return h
 }
 
-// called takes the news that the ticket was called, for certain or perhaps. It locks mu.
-func (h *hold) called(certain bool) {
+// called takes the message that the ticket was called; nil: one may have been missed. It locks mu.
+func (h *hold) called(got *script.Answer) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if h.m.Phase == quorum.Over || h.m.Phase == quorum.Held && !certain {
+	if h.m.Phase == quorum.Over || h.m.Phase == quorum.Held && got == nil {
 		return
 	}
-	h.m.Called(h.lock.set.Now())
-	if certain && h.m.Phase == quorum.Trying && !h.heard {
+	if now := h.lock.set.Now(); got != nil && got.Granted && h.m.On[0].Given(now, got.Token) {
+		h.slot = got.Slot
+	} else {
+		h.m.Called(now)
+	}
+	if got != nil && h.m.Phase == quorum.Trying && !h.heard {
 		h.heard = true
 		h.tell(observe.Event{Kind: observe.Called}, false)
 	}

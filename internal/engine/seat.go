@@ -83,16 +83,18 @@ const (
 // name returns the name of the hold's ticket. Messages that it was called reach a waiter from then on.
 func (s *seat) name() string {
 	if h := s.h; s.ticket == "" {
-		claim, channel := claimTime+pollMore, ""
+		claim, term, channel := claimTime+pollMore, time.Duration(0), ""
 		if h.m.Waits {
 			claim, channel = max(claimTime, 4*s.node.Health.RoundTrip()), s.node.Waiters.Channel
 			if !s.node.Waiters.Exists() {
 				claim += pollMore
+			} else if h.lock.set.Opt.GrantByMessage && h.serves <= 1 { // a message has one token
+				term = h.Expiry
 			}
 			h.listed = true
 			h.lock.Group.enlist(h.ID, h)
 		}
-		s.ticket = h.Ticket(min(claim, maxClaim), channel)
+		s.ticket = h.Ticket(min(claim, maxClaim), term, channel)
 	}
 	return s.ticket
 }

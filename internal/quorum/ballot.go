@@ -64,6 +64,18 @@ func (r *Record) Granted(t0, now Moment, token int64) {
 	}
 }
 
+// Given takes a grant that the only node has sent by itself. The node heard of the hold by its first call, so the grant counts from
+// before that one. Given reports whether that leaves enough validity, and no other answer is to come; else the node has to be asked.
+func (r *Record) Given(now Moment, token int64) bool {
+	h := r.hold
+	if h.Phase != Trying || r.calls > 0 || h.lasts(h.began).Left(now) < h.Least {
+		return false
+	}
+	r.vote, r.tries = Grants, 0
+	r.confirm(h.lasts(h.began), token)
+	return true
+}
+
 // A place that is kept for less than brief was most likely given to a waiter that has not come for it yet.
 const brief = Time(300e6)
 

@@ -60,9 +60,9 @@ func (t Ticket) after(first, second string) []string {
 }
 
 // Ticket returns the name of a ticket for this hold: a waiter that is given the lock has the claim time to come for it,
-// and is told on the channel; "": there is none.
-func (h Hold) Ticket(claim time.Duration, channel string) string {
-	return string(h.Kind) + " " + millis(claim) + " " + channel + "\n" + h.ID
+// and is told on the channel; "": there is none. With a term, the message may grant the lock for so long: see [Message].
+func (h Hold) Ticket(claim, term time.Duration, channel string) string {
+	return string(h.Kind) + " " + millis(claim) + " " + millis(term) + " " + channel + "\n" + h.ID
 }
 
 // Acquire takes the lock, or a place in line. fence is the token proposed, 0: none; run is how many tokens are wanted.

@@ -4,6 +4,8 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"strconv"
+	"strings"
 	"time"
 
 	"github.com/redlatch/redlatch/core"
@@ -69,6 +71,15 @@ type Answer struct {
 	Joined  bool          // refused: the ticket was not in line before
 	By      int64         // refused: a number for the holder, the same on all nodes
 	Guard   time.Duration // another restart guard is in force; 0: none is
+}
+
+// Message reads what a waiter is told: that it is called, or has been granted the lock.
+func Message(text string) (id string, got Answer) {
+	id, grant, _ := strings.Cut(text, "\n")
+	token, slot, _ := strings.Cut(grant, " ")
+	t, err := strconv.ParseInt(token, 10, 64)
+	s, err2 := strconv.Atoi(slot)
+	return id, Answer{Granted: err == nil && err2 == nil, Token: t, Slot: s}
 }
 
 // Acquired reads the reply to [Acquire].

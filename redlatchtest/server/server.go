@@ -26,6 +26,8 @@ type Server struct {
 	Started time.Time
 	// Publish takes a message and returns how many have heard it. nil: nobody listens.
 	Publish func(channel, message string) int
+	// Subscribers returns how many listen to a channel. nil: nobody does.
+	Subscribers func(channel string) int
 	// Refuse returns the error that the server answers instead of running a command, which may be one within a
 	// script; "": it runs. It is not asked about EVAL and EVALSHA. nil: everything runs.
 	Refuse func(command []string) string
@@ -117,6 +119,10 @@ func (s *Server) hook(p *server.Peer, name string, args ...string) bool {
 			heard = s.Publish(args[0], args[1])
 		}
 		p.WriteInt(heard)
+	case name == "PUBSUB" && len(args) == 2 && strings.EqualFold(args[0], "NUMSUB") && s.Subscribers != nil:
+		p.WriteLen(2)
+		p.WriteBulk(args[1])
+		p.WriteInt(s.Subscribers(args[1]))
 	case name == "INFO" && len(args) == 1 && strings.EqualFold(args[0], "server"):
 		up := s.synced.Unix() - s.Started.Unix() // as Redis does it
 		p.WriteBulk(fmt.Sprintf("# Server\r\nredis_version:7.0.15\r\nuptime_in_seconds:%d\r\nuptime_in_days:%d\r\n", up, up/86400))

@@ -2,6 +2,7 @@ package sim
 
 import (
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -60,6 +61,7 @@ func (n *Node) boot() {
 	n.redis = server.New(n.Clock.Now)
 	learn.Do(func() { learnCommands(n.redis) })
 	n.redis.Publish, n.redis.Refuse = n.publish, n.refuseCommand
+	n.redis.Subscribers = func(channel string) int { return len(n.subs[channel]) }
 	n.sync()
 }
 
@@ -72,6 +74,9 @@ func (n *Node) sync() {
 // publish sends a message on its way to the subscribers, n.mu held.
 func (n *Node) publish(channel, payload string) int {
 	n.stats.Published.Add(1)
+	if strings.Contains(payload, "\n") {
+		n.stats.Given.Add(1)
+	}
 	if n.overhears != nil {
 		n.overhears(message{channel, payload})
 	}

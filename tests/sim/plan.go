@@ -19,6 +19,7 @@ type Plan struct {
 	Cadence     time.Duration // 0: the default
 	MaxBusyWait time.Duration // 0: the default
 	Guard       time.Duration // the restart guard, 0: none
+	ByMessage   bool          // two of three clients are granted locks by message
 	Far         time.Duration // one-way delay of links at most
 	Hold, Pause time.Duration // of workers, at most
 	Storm, Calm time.Duration // with and without faults
@@ -149,6 +150,7 @@ func NewPlan(seed uint64) Plan {
 		p.Every = max(p.Every, time.Minute)
 	}
 	p.circumstances(d.Named("circumstances"), shortest)
+	p.ByMessage = p.Nodes == 1 && p.Guard == 0 && !p.SetBack && on("by message", 0.7) // waiters that die in the calm would cost an Expiry
 	return p
 }
 

@@ -114,6 +114,7 @@ func (f floors) missing(total *sim.Stats) (all []string) {
 	need("waits ended by Within", total.Withins.Load(), f.kinds)
 	need("answers of Available", total.Counted.Load(), f.kinds)
 	need("releases without a script", total.Deletions.Load(), f.kinds)
+	need("grants by message", total.Given.Load(), f.kinds)
 	need("holds revoked", total.Revoked.Load(), f.kinds)
 	need("terms of leaders", total.Terms.Load(), f.kinds)
 	need("locks held at least for a time", total.AtLeast.Load(), f.kinds)

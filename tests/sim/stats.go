@@ -79,6 +79,7 @@ type Stats struct {
 	Deletions atomic.Int64 // by DELEX or DELIFEQ
 	Calls     atomic.Int64 // made by clients
 	Published atomic.Int64 // messages, however many heard them
+	Given     atomic.Int64 // of these, grants
 	Delivered atomic.Int64 // messages, to each subscriber
 	Grants    atomic.Int64
 	HandedOn  atomic.Int64 // grants without a word to the nodes, by the holder before, of the same process
@@ -115,6 +116,7 @@ func (s *Stats) Add(o *Stats) {
 	s.Deletions.Add(o.Deletions.Load())
 	s.Calls.Add(o.Calls.Load())
 	s.Published.Add(o.Published.Load())
+	s.Given.Add(o.Given.Load())
 	s.Delivered.Add(o.Delivered.Load())
 	s.Grants.Add(o.Grants.Load())
 	s.HandedOn.Add(o.HandedOn.Load())

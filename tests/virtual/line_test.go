@@ -471,7 +471,7 @@ func TestNoGapInAFreeLock(t *testing.T) {
 	})
 }
 
-// Two processes want a mutex all the time. Another library, which tries every 50 ms, gets it all the same.
+// Two processes want a mutex all the time, though now and then one is not back in line yet. Other libraries have a gap each second.
 func TestOtherLibrariesGetTheLock(t *testing.T) {
 	in(t, 1, func(w *world) {
 		ctx, stop := context.WithCancel(w.Context())
@@ -491,14 +491,19 @@ func TestOtherLibrariesGetTheLock(t *testing.T) {
 			}()
 		}
 		time.Sleep(time.Second)
-		began := time.Now()
-		for w.do(w.Nodes[0], "SET", "m", "another's", "NX", "PX", "10") == nil && time.Since(began) < time.Minute {
-			time.Sleep(50 * time.Millisecond)
+		gaps, free := 0, 0
+		for range 10_000 {
+			if free++; w.do(w.Nodes[0], "EXISTS", "m") == 1 {
+				free = 0
+			} else if free == 4 {
+				gaps++
+			}
+			time.Sleep(time.Millisecond)
 		}
 		stop()
 		time.Sleep(2 * near)
-		if took := time.Since(began); took > time.Minute || grants.Load() < 100*int64(took/time.Second) {
-			w.Errorf("the other library waited for %v, while the others had the lock %d times", took, grants.Load())
+		if gaps < 9 || gaps > 10 || grants.Load() < 1000 {
+			w.Errorf("%d gaps of 4 ms or more in 10 s, while the processes had the lock %d times; want one each second", gaps, grants.Load())
 		}
 	})
 }

@@ -36,7 +36,7 @@ func (u user) run(c script.Call) (status script.Status, err string) {
 func TestReleaseThatComesTwice(t *testing.T) {
 	eachKind(t, func(w *world, k kind) {
 		a, b := w.user(k, "a"), w.user(k, "b")
-		successor := script.Ticket{Name: b.Ticket(claim, "")}
+		successor := script.Ticket{Name: b.Ticket(claim, 0, "")}
 		a.run(a.Acquire(0, 1, 0, script.Ticket{}))
 		for range 3 {
 			a.run(a.Release(0, "", 0, successor))
@@ -58,7 +58,7 @@ func TestGuardBindsTheFirstInLine(t *testing.T) {
 	eachKind(t, func(w *world, k kind) {
 		const guard = 20 * time.Second
 		a, b := w.user(k, "a"), w.user(k, "b")
-		successor := script.Ticket{Name: b.Ticket(claim, "")}
+		successor := script.Ticket{Name: b.Ticket(claim, 0, "")}
 		time.Sleep(time.Hour)
 		a.run(a.Acquire(0, 1, guard, script.Ticket{}))
 		w.lose(w.Nodes[0])
@@ -95,7 +95,7 @@ func TestLateRepair(t *testing.T) {
 func TestNobodyOvertakesInAGap(t *testing.T) {
 	eachKind(t, func(w *world, k kind) {
 		a, b := w.user(k, "a"), w.user(k, "b")
-		w.do(w.Nodes[0], "ZADD", k.line, "-1", a.Ticket(claim, ""))
+		w.do(w.Nodes[0], "ZADD", k.line, "-1", a.Ticket(claim, 0, ""))
 		if got, err := b.run(b.Acquire(-1, 1, 0, script.Ticket{})); got != script.Not || err != "" {
 			w.Errorf("the newcomer got %v, %s, want a refusal", got, err)
 		}

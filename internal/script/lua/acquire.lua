@@ -15,26 +15,22 @@
 
 guard, ticket = tonumber(guard), ticket or ''
 
-local joined, last = 0, counter()
-
 -- A node that may have lost what it held grants nothing until that has ended, whatever its line says.
 local known = tonumber(call('ZSCORE', L, 'guard') or '1000000000000') - 1000000000000
 if known > 0 and known ~= guard then return {-3, now, known} end
 if guard > 0 then
   if known == 0 then call('ZADD', L, text(guard + 1000000000000), 'guard') end
-  lasts(last)
+  lasts(counter())
   local info = redis.pcall('INFO', 'server')
   local uptime = type(info) == 'string' and string.match(info, 'uptime_in_seconds:(%d+)')
   if not uptime then return redis.error_reply('ERR the restart guard needs INFO, which this server hides') end
   local rest = guard + 1000 - uptime * 1000 -- whole seconds: up to one too many
-  if rest > 0 then
-    return redis.error_reply('GUARDED this node restarted and grants nothing for another ' .. text(rest) .. ' ms')
-  end
+  if rest > 0 then return redis.error_reply('GUARDED this node restarted and grants nothing for another ' .. text(rest) .. ' ms') end
 end
 
-local free = false
+local free, joined = false, 0
 if has(kind, id) ~= 1 then
-  if fits(kind) and not first() and (ticket == '' or not resting()) then
+  if fits(kind) and not first() and (ticket == '' or not resting(false)) then
     free = true
   else
     if ticket ~= '' then joined = join(ticket, place, waited) end
@@ -47,7 +43,7 @@ if free or has(kind, id) == 1 then
   if fence == '0' then return {1, now, 0, -1} end
   local p = tonumber(fence)
   if math.abs(p - now) > 1000000 then p = now end
-  local token = math.max(last + 1, p) + run - 1
+  local token = math.max(counter() + 1, p) + run - 1
   if token - now > day then return tooFar() end
   return {1, now, token, mint(kind, id, token)}
 end

@@ -15,7 +15,7 @@
 -- plain commands took has "alone " and its token there, until somebody waits.
 --
 -- The line is one sorted set:
---   score below 0         a waiter: "kind claim channel\nid", first come first
+--   score below 0         a waiter: "kind claim term channel\nid", first come first
 --   0 to 2^31             the slot of the permit with that id
 --   2^32 and more         "limit": as of the last permit
 --   10^12 and more        "guard": the restart guard in ms

@@ -64,37 +64,43 @@ local function mint(kd, who, token)
   return -1
 end
 
--- resting reports whether a free mutex is left alone. Other libraries would never find it free: when waiters have had it from hand
--- to hand for 1 s, they have 5 ms.
+-- resting reports whether a free mutex is left alone. Other libraries would never find it free: while waiters have it from hand
+-- to hand, they have 5 ms each second.
 local function resting(contended)
   if kind ~= 'm' then return false end
   local left = (call('ZSCORE', L, 'gap') or 2 * ms) - ms
-  if left > 1005 then -- there is none, or the clock was set back
-    if contended then call('ZADD', L, text(ms + 1000), 'gap') end
-    return false
-  end
-  if left <= 0 then call('ZADD', L, text(ms + 1005), 'gap') end
-  return left <= 0 or left > 1000
+  if left > 0 and left <= 1005 then return left > 1000 end
+  -- It is due; or there is none, or the clock was set back.
+  if contended then call('ZADD', L, text(ms + (left <= 0 and 1005 or 1000)), 'gap') elseif left ~= ms then call('ZREM', L, 'gap') end
+  return contended and left <= 0
 end
 
--- pass gives what is free to all who come first and fit. Each has its claim time to come for it, and is told. It returns
--- whether anybody waited.
+-- give takes a waiter out of the line, lets it have the place, and returns what it is told. It has its claim time to come for the lock.
+-- If it names a term, came within a tenth of that and its process listens, it is granted the lock instead: "id\ntoken slot".
+local function give(head, kd, claim, term, channel, who)
+  local waited = term ~= '0' and who ~= id and now - 9000000000000000 - call('ZSCORE', L, head) or -1
+  call('ZREM', L, head)
+  if has(kd, who) ~= 0 then return who end -- a release that came twice has put it in line again
+  if waited >= 0 and waited < term * 100 and redis.pcall('PUBSUB', 'NUMSUB', channel)[2] == 1 then
+    local token = kd == 'r' and 0 or math.max(counter() + 1, now)
+    set(kd, who, tonumber(term), '')
+    return token - now > day and who or who .. '\n' .. text(token) .. ' ' .. (kd == 'r' and -1 or mint(kd, who, token))
+  end
+  set(kd, who, tonumber(claim), 'called ')
+  if tonumber(kd) then slot(kd, who) end
+  return who
+end
+
+-- pass gives what is free to all who come first and fit, and tells them. It returns whether anybody waited.
 local function pass()
   local head = first()
   local waited = head ~= nil
   while head do
-    local kd, claim, channel, who = string.match(head, '^(%w+) (%d+) (.*)\n(.*)$')
+    local kd, claim, term, channel, who = string.match(head, '^(%w+) (%d+) (%d+) (.*)\n(.*)$')
     if not fits(kd) then break end
     local free = resting(true)
-    if not free then
-      call('ZREM', L, head)
-      if has(kd, who) == 0 then -- else a release that came twice has put it in line again
-        set(kd, who, tonumber(claim), 'called ')
-        if tonumber(kd) then slot(kd, who) end
-      end
-    end
-    -- A missing right to publish must not fail a script that has already written.
-    if channel ~= '' and who ~= id then redis.pcall('PUBLISH', channel, who) end
+    local message = free and who or give(head, kd, claim, term, channel, who)
+    if channel ~= '' and who ~= id then redis.pcall('PUBLISH', channel, message) end -- without the right, waiters poll
     if free or kd == 'm' then break end
     head = first()
   end

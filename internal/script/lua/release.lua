@@ -26,9 +26,9 @@ if L then
   call('ZREM', L, ticket, (kind == 'm' or rest == '') and id or '') -- and its slot, or its token
   if fence ~= '0' then lasts(counter()) end
   if successor ~= '' then join(successor, place, waited) end
-  if not pass() and kind == 'm' then call('ZREM', L, 'gap') end -- it is free now
+  if not pass() then resting(false) end -- it is free now, and may need no gap any more
   -- The first waiter was told when the hold would have ended: it asks again.
-  local channel, who = string.match(rest ~= '' and rest ~= 'all' and first() or '', '^%w+ %d+ (.+)\n(.*)$')
+  local channel, who = string.match(rest ~= '' and rest ~= 'all' and first() or '', '^%w+ %d+ %d+ (.+)\n(.*)$')
   if who then redis.pcall('PUBLISH', channel, who) end
 end
 return {had ~= 0 and 1 or 0, now}
