@@ -75,6 +75,9 @@ func TestOptionsBounds(t *testing.T) {
 		{"guard, shorter than the expiry", Options{Expiry: 20 * time.Second, RestartGuard: 20*time.Second - 1}, []string{"Options.RestartGuard", "19.999999999s", "20s"}},
 		{"guard, least with a short expiry", Options{Expiry: time.Second, RestartGuard: 7 * time.Second}, nil},
 		{"guard, too short", Options{Expiry: time.Second, RestartGuard: 6 * time.Second}, []string{"Options.RestartGuard", "6s", "7s"}},
+
+		{"by message", Options{GrantByMessage: true}, nil},
+		{"by message, with a guard", Options{GrantByMessage: true, RestartGuard: time.Minute}, []string{"Options.GrantByMessage", "1m0s", "no guard"}},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			p, err := New(&tt.opts, idle{})
@@ -93,6 +96,13 @@ func TestOptionsBounds(t *testing.T) {
 				}
 			}
 		})
+	}
+}
+
+func TestGrantByMessageNeedsOneNode(t *testing.T) {
+	_, err := New(&Options{GrantByMessage: true}, &idle{}, &idle{}, &idle{})
+	if !errors.Is(err, ErrInvalid) || !strings.Contains(err.Error(), "Options.GrantByMessage is set with 3 nodes") {
+		t.Errorf("got %v, want %v that names the option and the nodes", err, ErrInvalid)
 	}
 }
 

@@ -147,7 +147,7 @@ func (n *Node) runAll(values context.Context, requests []*request) {
 			}
 			switch {
 			case r.err == nil:
-				n.Health.learn(sent, r.reply.Time())
+				n.Health.learn(sent, r.reply)
 			case errors.Is(r.err, core.ErrNoScript):
 				unknown = append(unknown, r)
 			default:

@@ -11,6 +11,7 @@ import (
 	"github.com/redlatch/redlatch/core"
 	"github.com/redlatch/redlatch/internal/failure"
 	"github.com/redlatch/redlatch/internal/quorum"
+	"github.com/redlatch/redlatch/internal/script"
 	"github.com/redlatch/redlatch/observe"
 )
 
@@ -88,7 +89,7 @@ func (h *health) failed(ctx *CallContext, sent quorum.Time, err error) error {
 }
 
 // learn takes from an answer how long the way is and what the server's clock says.
-func (h *health) learn(sent quorum.Time, serverTime int64) {
+func (h *health) learn(sent quorum.Time, reply script.Reply) {
 	now := h.node.set.Mono()
 	if h.failing.Load() && h.turn(nil) && h.seldom(&h.hurried) { // not at once: the caller with the answer goes first
 		h.node.set.Agenda.hurry(h.node, now+int64(h.leastPause()))
@@ -109,8 +110,8 @@ func (h *health) learn(sent quorum.Time, serverTime int64) {
 	} else {
 		h.quickest.Store(least + least>>14 + 1) // the way may have become longer
 	}
-	if middle := sent + rtt/2; serverTime != 0 {
-		h.offset.Store(serverTime - middle/1000)
+	if middle := sent + rtt/2; len(reply) > 1 { // one number alone is no time
+		h.offset.Store(reply.Time() - middle/1000)
 		h.learnt.Store(middle)
 	}
 }

@@ -136,7 +136,7 @@ func (n *Node) eval(ctx *CallContext, c script.Call) (reply script.Reply, err er
 	sent := n.set.Mono()
 	defer func() {
 		if err == nil {
-			n.Health.learn(sent, reply.Time())
+			n.Health.learn(sent, reply)
 		} else {
 			err = n.Health.failed(ctx, sent, err)
 		}

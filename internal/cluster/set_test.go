@@ -47,8 +47,8 @@ func TestProposalInAnyOrder(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		s.Nodes[ahead].Health.learn(s.Mono(), now.Add(time.Hour).UnixMicro())
-		s.Nodes[1-ahead].Health.learn(s.Mono(), now.UnixMicro())
+		s.Nodes[ahead].Health.learn(s.Mono(), []int64{1, now.Add(time.Hour).UnixMicro()})
+		s.Nodes[1-ahead].Health.learn(s.Mono(), []int64{1, now.UnixMicro()})
 		if got := time.UnixMicro(s.Proposal(s.Mono())).Sub(now); got < 59*time.Minute {
 			t.Errorf("node %d is ahead by an hour: got a token ahead by %v", ahead, got)
 		}

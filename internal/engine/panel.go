@@ -23,7 +23,7 @@ func newPanel(set *cluster.Set, nodes []*cluster.Node) *panel {
 		Nodes: len(nodes), Expiry: int64(set.Opt.Expiry), Drift: int64(cluster.Drift(set.Opt.Expiry)), Least: int64(set.Opt.MinValidity),
 		Cadence: int64(set.Opt.ExtensionCadence), Window: int64(set.Opt.Window()),
 		Moment: func() quorum.Time { return int64(p.trip(4 * time.Millisecond)) }, Soon: func() quorum.Time { return int64(p.soon()) },
-		Sleep: p.sleep, Around: func(d quorum.Time) quorum.Time { return int64(random.Around(time.Duration(d))) },
+		Sleep: p.sleep, Around: random.Around[quorum.Time],
 	}
 	return p
 }

@@ -27,6 +27,7 @@ const (
 	fromAnswer = "validity counts from the answer, not from the question"
 	sameID     = "a waiter that yields waits on with the same id"
 	unwritten  = "the highest token is not written to a majority"
+	whenever   = "a grant by message counts whenever it comes"
 )
 
 // A world is clients and nodes, in virtual time.
@@ -40,6 +41,7 @@ type world struct {
 	faults   int // of 1000 messages
 	silent   int // the node that nobody reaches; -1: none
 	outages  bool
+	eager    bool        // the only node grants by message
 	tries    bool        // each client calls TryLock, once
 	calm     quorum.Time // until then no node falls silent
 	longest  quorum.Time // that a lease is held
@@ -48,6 +50,7 @@ type world struct {
 	breakage string
 
 	leases, lost, repaired int
+	given                  int // by message
 	token                  int64
 	wrong                  string
 }
@@ -110,7 +113,12 @@ func (n *node) look() {
 	if n.holder == 0 && len(n.line) > 0 {
 		n.holder, n.until = n.line[0].id, n.w.now+claim
 		n.line = n.line[1:]
-		n.w.call(n.holder)
+		token := int64(0)
+		if n.w.eager {
+			n.until, n.token = n.w.now+expiry, max(n.token+1, n.clock())
+			token = n.token
+		}
+		n.w.call(n.holder, token)
 	}
 }
 
@@ -137,15 +145,23 @@ type hold struct {
 	to        quorum.Time // and until when
 }
 
-// call tells the one with that id that a node keeps the place for it.
-func (w *world) call(id int) {
+// call tells the one with that id that a node keeps the place for it; with a token, that it has the lock.
+func (w *world) call(id int, token int64) {
 	if d := w.trip(); d >= 0 {
 		w.after(d, func() {
 			for _, h := range w.holds {
-				if h.id == id {
-					h.m.Called(w.moment())
-					h.step()
+				if h.id != id {
+					continue
 				}
+				if token != 0 && w.breakage == whenever && h.m.Phase == quorum.Trying && !h.m.On[0].Awaits() {
+					h.m.On[0].Sent(quorum.Acquire, w.moment())
+					h.m.On[0].Granted(w.moment(), w.moment(), token)
+				} else if token != 0 && h.m.On[0].Given(w.moment(), token) {
+					w.given++
+				} else {
+					h.m.Called(w.moment())
+				}
+				h.step()
 			}
 		})
 	}
@@ -421,6 +437,9 @@ func (w *world) silence() {
 // explore plays a seed for so long.
 func explore(seed uint64, nodes, faults int, d quorum.Time, breakage string) *world {
 	w := newWorld(seed, nodes, faults, breakage)
+	if w.eager = nodes == 1 && seed%3 == 1; w.eager {
+		w.longest = expiry / 8 // so that waiters have come just now
+	}
 	w.after(0, w.lose)
 	w.play(d)
 	return w
@@ -515,7 +534,7 @@ func TestNothingIsLeftBehind(t *testing.T) {
 
 func TestExplore(t *testing.T) {
 	for _, nodes := range []int{1, 2, 3, 5} {
-		leases, lost, repaired := 0, 0, 0
+		leases, lost, repaired, given := 0, 0, 0, 0
 		for seed := range uint64(25) {
 			w := explore(seed, nodes, int(seed%4)*15, 10_000*ms, "")
 			if w.wrong != "" {
@@ -524,18 +543,18 @@ func TestExplore(t *testing.T) {
 			if w.leases < 10 {
 				t.Errorf("%d nodes, seed %d: %d leases in 10 s", nodes, seed, w.leases)
 			}
-			leases, lost, repaired = leases+w.leases, lost+w.lost, repaired+w.repaired
+			leases, lost, repaired, given = leases+w.leases, lost+w.lost, repaired+w.repaired, given+w.given
 		}
-		t.Logf("%d nodes: %d leases, %d lost, %d repairs", nodes, leases, lost, repaired)
-		if lost == 0 || nodes > 2 && repaired == 0 {
-			t.Errorf("%d nodes: %d leases were lost, and %d holds put back: want some", nodes, lost, repaired)
+		t.Logf("%d nodes: %d leases, %d lost, %d repairs, %d granted by message", nodes, leases, lost, repaired, given)
+		if lost == 0 || nodes > 2 && repaired == 0 || nodes == 1 && given == 0 {
+			t.Errorf("%d nodes: %d leases were lost, %d holds put back and %d granted by message: want some", nodes, lost, repaired, given)
 		}
 	}
 }
 
 func TestExplorerNoticesBreakages(t *testing.T) {
 	const seeds = 300
-	for breakage, nodes := range map[string]int{fromAnswer: 1, sameID: 3, unwritten: 3} {
+	for breakage, nodes := range map[string]int{fromAnswer: 1, sameID: 3, unwritten: 3, whenever: 1} {
 		seed := uint64(0)
 		for seed < seeds && explore(seed, nodes, 100, 20_000*ms, breakage).wrong == "" {
 			seed++

@@ -383,3 +383,47 @@ func TestTokenOfALateGrant(t *testing.T) {
 		}
 	}
 }
+
+// A grant by message counts from before the first question, if that leaves enough validity and no answer is still to come.
+func TestGiven(t *testing.T) {
+	for _, tt := range []struct {
+		name        string
+		told        quorum.Time
+		asks, taken bool
+	}{
+		{"in time", 1999, false, true},
+		{"too late", 2000, false, false},
+		{"beside a question", 1500, true, false},
+	} {
+		h := waiterOn(1, 1)
+		for _, asked := range []quorum.Time{1000, 1200} {
+			h.On[0].Sent(quorum.Acquire, at(asked))
+			h.On[0].Refused(at(asked+1), 0, 0, -1)
+		}
+		if tt.asks {
+			h.On[0].Sent(quorum.Acquire, at(1400))
+		}
+		taken := h.On[0].Given(at(tt.told), 7)
+		h.Check(at(tt.told))
+		if held := h.Phase == quorum.Held; taken != tt.taken || held != taken || held && (h.Until != at(10_999) || h.Token != 7) {
+			t.Errorf("%s: taken is %v, held %v, until %d ms with the token %d", tt.name, taken, held, h.Until.Mono/ms, h.Token)
+		}
+	}
+}
+
+// Plain commands are in vain on one node before a majority has granted. Their id may stand there ahead of waiters, so it is given back.
+func TestVainEndsTheAttempt(t *testing.T) {
+	h := quorum.New(waiter(1).Rules, false, at(1000))
+	for i := range 3 {
+		h.On[i].Sent(quorum.Acquire, at(1000))
+	}
+	h.On[0].Granted(at(1000), at(1001), 100)
+	h.On[1].Vain(at(1001))
+	h.On[2].Granted(at(1000), at(1002), 100)
+	h.Check(at(1002))
+	for i := range 3 {
+		if verb, due := h.On[i].Due(); h.Reason != quorum.Vain || verb != quorum.Release || due > 1002*ms {
+			t.Errorf("node %d is to be sent %v at %d ms, and the reason is %v; want a release now", i, verb, due/ms, h.Reason)
+		}
+	}
+}

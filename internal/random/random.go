@@ -47,4 +47,4 @@ func Below(d time.Duration) time.Duration {
 }
 
 // Around returns a duration from half of d to one and a half of it.
-func Around(d time.Duration) time.Duration { return d/2 + Below(d+1) }
+func Around[D ~int64](d D) D { return d/2 + D(Below(time.Duration(d)+1)) }

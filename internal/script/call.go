@@ -105,5 +105,5 @@ func text(n int64) string { return strconv.FormatInt(n, 10) }
 
 // millis rounds up: a node may keep a hold longer, not shorter.
 func millis(d time.Duration) string {
-	return text(int64((d + time.Millisecond - 1) / time.Millisecond))
+	return strconv.FormatInt((d + time.Millisecond - 1).Milliseconds(), 10)
 }

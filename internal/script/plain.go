@@ -1,6 +1,7 @@
 package script
 
 import (
+	"strconv"
 	"time"
 
 	"github.com/redlatch/redlatch/internal/failure"
@@ -19,7 +20,7 @@ const lineLasts = 152 * time.Second
 // SET comes first: so the token is compared after each earlier holder has written its own. The reply is [Done], [Vain] or [Unfit].
 // The last two need [Hold.Release]: the id may have the place ahead of waiters, and the line less time than its token needs.
 func (h Hold) Take(token int64) (c Call, value string) {
-	score := text(token)
+	score := strconv.FormatInt(token, 10)
 	value = "alone " + score + " " + h.ID
 	words := []string{
 		"SET", h.Keys[0], value, "NX", "PX", millis(h.Expiry),

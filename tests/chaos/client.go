@@ -27,14 +27,17 @@ const (
 // clientTimeout is every timeout of the clients.
 const clientTimeout = time.Second
 
-// dial returns a Scripter for the server at addr, with a client of its own. variant
+// dial returns a Scripter for the server at addr, or for the task's deployment, with a client of its own. The task's variant
 // picks one of the configurations that change how the client behaves.
-func dial(adapter, addr string, variant int) (s core.Scripter, end func(), err error) {
-	odd := variant%2 == 1
+func dial(ctx context.Context, t task, addr string) (s core.Scripter, end func(), err error) {
+	adapter, variant, odd, addrs := t.Adapter, t.Variant, t.Variant%2 == 1, []string{addr}
+	if t.On != "" {
+		addrs = t.Addrs
+	}
 	switch adapter {
 	case GoRedis:
-		c := client.NewClient(&client.Options{
-			Addr: addr, Protocol: 2 + variant%2, ContextTimeoutEnabled: variant%4 < 2,
+		c := client.NewUniversalClient(&client.UniversalOptions{
+			Addrs: addrs, MasterName: t.Primary, Protocol: 2 + variant%2, ContextTimeoutEnabled: variant%4 < 2,
 			DialTimeout: clientTimeout, ReadTimeout: clientTimeout, WriteTimeout: clientTimeout,
 			PoolSize: 32, PoolTimeout: clientTimeout,
 		})
@@ -47,12 +50,18 @@ func dial(adapter, addr string, variant int) (s core.Scripter, end func(), err e
 		return redigo.New(p), func() { _ = p.Close() }, nil
 	case Rueidis:
 		o := rueidisclient.ClientOption{
-			InitAddress: []string{addr}, ForceSingleClient: true, // it comes back although nobody listens
+			InitAddress: addrs, ForceSingleClient: t.On == "", // it comes back although nobody listens
 			ConnWriteTimeout: clientTimeout, AlwaysPipelining: odd, DisableCache: variant%4 >= 2,
 		}
 		o.Dialer.Timeout = clientTimeout
-		c, err := rueidisclient.NewClient(o)
-		if c == nil {
+		o.Sentinel.MasterSet, o.Sentinel.TopologyRefreshInterval = t.Primary, time.Second
+		var c rueidisclient.Client
+		if err := until(ctx, func() (err error) {
+			if c, err = rueidisclient.NewClient(o); c != nil && t.On == "" {
+				return nil
+			}
+			return err
+		}); err != nil {
 			return nil, nil, err
 		}
 		return rueidis.New(c), c.Close, nil

@@ -17,6 +17,9 @@
 //     the server has run the script, requests delivered twice;
 //   - workers: killed and started anew, stopped for longer than their leases last.
 //
+// With [Config.On] the servers are one Sentinel deployment, whose primary is killed when its replicas have all of its writes; or one
+// cluster, whose servers are paused and killed, and whose slots move. Workers suffer as before.
+//
 // Killed servers come back with every write that they have answered, no clock is
 // stepped, and no key vanishes that a promise depends on: the assumptions of the locks
 // hold, so nothing may go wrong.

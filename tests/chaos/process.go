@@ -21,6 +21,7 @@ type process struct {
 	name    string
 	adapter string
 	addrs   []string
+	primary string
 
 	mu         sync.Mutex
 	cmd        *exec.Cmd
@@ -43,7 +44,7 @@ func (p *process) start() error {
 	defer p.mu.Unlock()
 	cfg := p.r.cfg
 	t := task{
-		Worker: p.name, Adapter: p.adapter, Addrs: p.addrs, Callers: cfg.Callers,
+		Worker: p.name, Adapter: p.adapter, Addrs: p.addrs, On: cfg.On, Primary: p.primary, Callers: cfg.Callers,
 		Expiry: cfg.Expiry * time.Duration(4+p.r.indexOf(p)%3) / 4, Guard: cfg.Guard, Variant: p.generation,
 		Seed: p.r.seed ^ uint64(p.generation+1)<<32 ^ uint64(p.r.indexOf(p)),
 	}

@@ -21,6 +21,7 @@ type round struct {
 	seed      uint64
 	clock     clock
 	servers   []*server
+	on        *deployment      // that they are; nil: they are independent
 	proxies   [][]*proxy.Proxy // by worker and server
 	workers   []*process
 	ledger    *ledger
@@ -42,20 +43,28 @@ func newRound(cfg Config, i int) *round {
 	}
 }
 
-// open starts servers, proxies and workers.
-func (r *round) open(ctx context.Context, nodes int) error {
-	images := make([]redistest.Image, nodes)
+// open starts servers, proxies and workers of the n-th round.
+func (r *round) open(ctx context.Context, n int) (err error) {
+	images := make([]redistest.Image, r.cfg.Nodes[n%len(r.cfg.Nodes)])
 	for i := range images {
 		images[i] = r.cfg.Images[i%len(r.cfg.Images)]
 	}
-	var err error
-	if r.servers, err = openServers(ctx, images, r.cfg.Guard == 0); err != nil {
+	if r.cfg.On == "" {
+		r.servers, err = openServers(ctx, images, r.cfg.Guard == 0)
+	} else if r.on, err = openDeployment(ctx, r.cfg.On, r.cfg.Images[n%len(r.cfg.Images)]); err == nil {
+		r.servers = r.on.servers
+	}
+	if err != nil {
 		return err
 	}
 	for i, adapter := range r.cfg.Adapters {
 		p := &process{r: r, name: fmt.Sprintf("worker %d (%s)", i, adapter), adapter: adapter}
 		var links []*proxy.Proxy
 		for _, s := range r.servers {
+			if r.on != nil {
+				p.addrs, p.primary = r.on.addrs, r.on.name
+				break
+			}
 			link, err := proxy.Start(s.Addr())
 			if err != nil {
 				return err
@@ -111,6 +120,11 @@ func (r *round) victims() []*victim {
 	switch {
 	case r.cfg.KillWorkers > 0:
 		return append(all, fleetVictim(r.workers, r.cfg.KillWorkers))
+	case r.on != nil:
+		for _, p := range r.workers {
+			all = append(all, workerVictim(p, 8*time.Second))
+		}
+		return append(all, &victim{name: r.cfg.On, sound: 4 * time.Second, faults: r.on.faults})
 	case r.cfg.Forget:
 		return append(all, forgetVictim(r.servers, 100*ms))
 	case r.cfg.Guard > 0:

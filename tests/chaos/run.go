@@ -27,6 +27,10 @@ type Config struct {
 	// Nodes are the numbers of servers, one for each round by turns. Default: 3 and 5.
 	Nodes []int
 
+	// On is [Sentinel] or [Cluster] for one such deployment in each round, of go-redis and rueidis workers.
+	// Default: independent servers.
+	On string
+
 	// Images are the servers, by turns. Default: Redis 7.0, Redis 8.0, Valkey 8.1.
 	Images []redistest.Image
 
@@ -74,6 +78,9 @@ func (c Config) withDefaults() Config {
 	if len(c.Images) == 0 {
 		c.Images = []redistest.Image{redistest.Redis70, redistest.Redis80, redistest.Valkey81}
 	}
+	if len(c.Adapters) == 0 && c.On != "" {
+		c.Adapters = []string{GoRedis, Rueidis, GoRedis, Rueidis, GoRedis, Rueidis}
+	}
 	if len(c.Adapters) == 0 {
 		c.Adapters = []string{GoRedis, Redigo, Rueidis, GoRedis, Redigo, Rueidis}
 	}
@@ -111,7 +118,7 @@ func Run(ctx context.Context, cfg Config) (*Report, error) {
 			continue
 		}
 		total.add(r, time.Since(began))
-		cfg.Log("round %d of %d (%d nodes): %s", i+1, rounds, len(r.servers), r.summary())
+		cfg.Log("round %d of %d (%d servers): %s", i+1, rounds, len(r.servers), r.summary())
 		r.tell()
 	}
 	return total, nil
@@ -147,7 +154,7 @@ func (c Config) settle() time.Duration {
 
 func runRound(ctx context.Context, cfg Config, i int, faulty time.Duration) (*round, error) {
 	r := newRound(cfg, i)
-	if err := r.open(ctx, cfg.Nodes[i%len(cfg.Nodes)]); err != nil {
+	if err := r.open(ctx, i); err != nil {
 		return nil, errors.Join(err, r.close())
 	}
 	defer func() {

@@ -19,7 +19,7 @@ import (
 // A server is one node, and who may break it.
 type server struct {
 	*redistest.Server
-	group *redistest.Group
+	close func() error
 	mu    sync.Mutex // held while it is broken
 }
 
@@ -43,7 +43,7 @@ func openServers(ctx context.Context, images []redistest.Image, persistent bool)
 				err = errors.Join(fmt.Errorf("chaos: %s servers cannot be used, containers or processes are needed", g.Kind()), g.Close())
 			}
 			if errs[i] = err; err == nil {
-				all[i] = &server{Server: g.Servers()[0], group: g}
+				all[i] = &server{Server: g.Servers()[0], close: g.Close}
 			}
 		})
 	}
@@ -59,7 +59,7 @@ func closeServers(all []*server) error {
 	var wg sync.WaitGroup
 	for i, s := range all {
 		if s != nil {
-			wg.Go(func() { errs[i] = s.group.Close() })
+			wg.Go(func() { errs[i] = s.close() })
 		}
 	}
 	wg.Wait()

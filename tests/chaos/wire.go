@@ -64,7 +64,9 @@ const (
 type task struct {
 	Worker  string // its name in reports
 	Adapter string
-	Addrs   []string // of the nodes, through this worker's proxies
+	Addrs   []string // of the nodes, through this worker's proxies; or of the deployment
+	On      string   // see Config
+	Primary string   // its name, for Sentinel
 	Seed    uint64   // of what it does
 	Callers int      // goroutines that take locks
 	Expiry  time.Duration

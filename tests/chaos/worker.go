@@ -64,11 +64,13 @@ func work(t task) error {
 	var nodes []core.Scripter
 	var ends []func()
 	for _, addr := range t.Addrs {
-		s, end, err := dial(t.Adapter, addr, t.Variant)
+		s, end, err := dial(ctx, t, addr)
 		if err != nil {
 			return err
 		}
-		nodes, ends = append(nodes, s), append(ends, end)
+		if nodes, ends = append(nodes, s), append(ends, end); t.On != "" {
+			break // all addresses are one node
+		}
 	}
 	p, err := redlatch.New(options(t), nodes...)
 	if err != nil {
@@ -113,6 +115,7 @@ func options(t task) *redlatch.Options {
 	return &redlatch.Options{
 		Expiry: t.Expiry, MinValidity: t.Expiry * 2 / 3, ExtensionCadence: t.Expiry / 4, RestartGuard: t.Guard,
 		MinBusyWait: 5 * time.Millisecond, MaxBusyWait: 300 * time.Millisecond,
+		GrantByMessage: (len(t.Addrs) == 1 || t.On != "") && t.Guard == 0 && t.Seed%3 == 0,
 	}
 }
 

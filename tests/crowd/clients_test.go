@@ -75,7 +75,7 @@ func onServer(t *testing.T, addr string, dial func(string) (redlatch.Scripter, f
 			t.Fatal(err)
 		}
 		defer end()
-		locks, err := redlatch.New(&redlatch.Options{Expiry: expiry, MinValidity: expiry * 55 / 100}, node)
+		locks, err := redlatch.New(&redlatch.Options{Expiry: expiry, MinValidity: expiry * 55 / 100, GrantByMessage: len(processes) == 1}, node)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -187,7 +187,7 @@ func virtual(t *rapid.T, ch change, expiry time.Duration, p plan) {
 			}
 			nodes, ways = append(nodes, w), append(ways, w)
 		}
-		locks, err := redlatch.New(&redlatch.Options{Expiry: ch.expiry}, nodes...)
+		locks, err := redlatch.New(&redlatch.Options{Expiry: ch.expiry, GrantByMessage: len(nodes) == 1 && len(processes) == 1}, nodes...)
 		if err != nil {
 			t.Fatal(err)
 		}

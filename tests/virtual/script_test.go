@@ -102,3 +102,18 @@ func TestNobodyOvertakesInAGap(t *testing.T) {
 		w.do(w.Nodes[0], "DEL", k.line)
 	})
 }
+
+// Another library has the only permit, so the line is one ticket and nothing else. The waiter is called and dead: its slot does not
+// stay for ever.
+func TestLineOfOneTicketKeepsItsTimeToLive(t *testing.T) {
+	in(t, 1, func(w *world) {
+		dead, next := w.user(permit, "dead"), w.user(permit, "next")
+		w.put(permit, w.Nodes[0], time.Second)
+		dead.run(dead.Acquire(0, 1, 0, script.Ticket{Name: dead.Ticket(claim, 0, "")}))
+		time.Sleep(2 * time.Second)
+		next.run(next.Acquire(0, 1, 0, script.Ticket{}))
+		if held, left := w.holders(permit, w.Nodes[0]), w.do(w.Nodes[0], "PTTL", permit.line).(int); len(held) != 1 || left <= 0 {
+			w.Errorf("the node has %q, and the line lives for %d ms; want the waiter called, and a time to live", held, left)
+		}
+	})
+}

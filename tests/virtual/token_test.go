@@ -1,16 +1,12 @@
 package virtual_test
 
 import (
-	"errors"
-	"fmt"
 	"strconv"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/redlatch/redlatch"
-	"github.com/redlatch/redlatch/core"
-	"github.com/redlatch/redlatch/tests/sim"
 )
 
 // rises takes and releases a lock and fails the test unless its token is above last.
@@ -142,59 +138,5 @@ func TestCounterFarAheadIsRefused(t *testing.T) {
 				w.Errorf("node %d has a hold of the attempt that failed", n.Index)
 			}
 		}
-	})
-}
-
-// Plain commands take a free mutex as the script does: for an Expiry, and with a token above the last one.
-func TestPlainCommandsTakeAsTheScriptDoes(t *testing.T) {
-	in(t, 1, func(w *world) {
-		c, _ := w.writing()
-		n := w.Nodes[0]
-		lease := w.take(c.mutex().Lock)
-		if left := w.do(n, "PTTL", "m").(int); left < int((expiry - 2*near).Milliseconds()) {
-			w.Errorf("the node keeps the hold for %d ms, want an Expiry", left)
-		}
-		w.free(lease)
-		ahead := time.Now().Add(500 * time.Millisecond).UnixMicro()
-		w.do(n, "ZADD", mutex.line, fmt.Sprint(ahead), "token")
-		w.rises(c.mutex(), ahead, "the last token is ahead of the clock")
-	})
-}
-
-// The token of a mutex is an hour ahead of the clock, and somebody has the mutex. Plain commands try for it in vain: the token keeps
-// its time.
-func TestVainTryLeavesTheToken(t *testing.T) {
-	in(t, 1, func(w *world) {
-		c, _ := w.writing()
-		n := w.Nodes[0]
-		w.free(w.take(c.Mutex("another").Lock)) // the client knows the server's clock now
-		w.do(n, "SET", "m", "somebody", "PX", "60000")
-		w.do(n, "ZADD", mutex.line, fmt.Sprint(time.Now().Add(time.Hour).UnixMicro()), "token")
-		w.do(n, "PEXPIRE", mutex.line, "7200000")
-		if _, err := c.mutex().TryLock(w.Context()); !errors.Is(err, redlatch.ErrNotAcquired) {
-			w.Errorf("got %v, want %v", err, redlatch.ErrNotAcquired)
-		}
-		time.Sleep(near)
-		if left := w.do(n, "PTTL", mutex.line).(int); left < 3600000 {
-			w.Errorf("the token lasts for %d ms, want an hour at least", left)
-		}
-		w.do(n, "DEL", "m", mutex.line)
-	})
-}
-
-// The answer to plain commands takes so long that too little of the Expiry is left. That is no lease.
-func TestPlainCommandsLeaveMinValidity(t *testing.T) {
-	in(t, 1, func(w *world) {
-		wr := &writes{t: w.T}
-		c := w.beside(redlatch.Options{Expiry: 500 * time.Millisecond}, func(l *sim.Link) core.Scripter {
-			wr.Link = l
-			return wr
-		})
-		w.free(w.take(c.mutex().Lock)) // the client knows the server's clock now
-		wr.Link.SetDelay(40*time.Millisecond, 41*time.Millisecond)
-		if lease, err := c.mutex().TryLock(w.Context()); err == nil {
-			w.Errorf("got a lease that is valid for %v, want 450ms at least", time.Until(lease.ValidUntil()))
-		}
-		time.Sleep(time.Second)
 	})
 }

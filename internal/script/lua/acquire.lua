@@ -34,7 +34,7 @@ if has(kind, id) ~= 1 then
     free = true
   else
     if ticket ~= '' then joined = join(ticket, place, waited) end
-    pass()
+    if not holder then pass() end
   end
 end
 if free or has(kind, id) == 1 then

@@ -41,7 +41,7 @@ holder = taker or holder
 local function text(n) return string.format('%.0f', n) end
 
 -- outlive raises a key's TTL and never lowers it.
-local function outlive(key, d) call('PEXPIRE', key, math.max(d, call('PTTL', key))) end
+local function outlive(key, d) call('PEXPIRE', key, math.max(tonumber(d), call('PTTL', key))) end
 
 -- member is what stands in the sorted set for an id.
 local function member(kd, who) return (kd == 'w' or kd == 'r') and kd .. who or who end

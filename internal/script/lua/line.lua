@@ -1,6 +1,6 @@
 -- line.lua: the waiters. What becomes free goes to the first in line, and is never free while somebody waits.
 
-local function first() return call('ZRANGEBYSCORE', L, '-inf', '(0', 'LIMIT', 0, 1)[1] end
+local function first() return call('ZRANGEBYSCORE', L, '-inf', '(0', 'LIMIT', '0', '1')[1] end
 
 -- join takes a ticket to its place, by when its waiter came: the client proposes that, so that it is
 -- the same on all nodes, unless it is off this server's clock. It returns 1 if the ticket was not there.
@@ -17,14 +17,14 @@ local function join(who, place, waited)
     local came = now - waited
     if math.abs(place - came) < 1000000 then came = tonumber(place) end
     -- If the last one in line is still to come, the clock was set back. The line keeps its order, before all who come now.
-    local last = call('ZREVRANGEBYSCORE', L, '(0', '-inf', 'WITHSCORES', 'LIMIT', 0, 1)[2]
+    local last = call('ZREVRANGEBYSCORE', L, '(0', '-inf', 'WITHSCORES', 'LIMIT', '0', '1')[2]
     local ahead = last and last + 9000000000000000 - now or 0
     if ahead > 1000000 then
       for _, ticket in ipairs(call('ZRANGEBYSCORE', L, '-inf', '(0')) do call('ZINCRBY', L, text(-ahead - 1000000), ticket) end
     end
     call('ZADD', L, text(came - 9000000000000000), who)
   end
-  lasts(counter())
+  lasts()
   return joined
 end
 
@@ -75,18 +75,17 @@ local function resting(contended)
   return contended and left <= 0
 end
 
--- give takes a waiter out of the line, lets it have the place, and returns what it is told. It has its claim time to come for the lock.
+-- give lets a waiter have the place, and returns what it is told. It has its claim time to come for the lock.
 -- If it names a term, came within a tenth of that and its process listens, it is granted the lock instead: "id\ntoken slot".
 local function give(head, kd, claim, term, channel, who)
-  local waited = term ~= '0' and who ~= id and now - 9000000000000000 - call('ZSCORE', L, head) or -1
-  call('ZREM', L, head)
   if has(kd, who) ~= 0 then return who end -- a release that came twice has put it in line again
+  local waited = term ~= '0' and who ~= id and now - 9000000000000000 - call('ZSCORE', L, head) or -1
   if waited >= 0 and waited < term * 100 and redis.pcall('PUBSUB', 'NUMSUB', channel)[2] == 1 then
     local token = kd == 'r' and 0 or math.max(counter() + 1, now)
-    set(kd, who, tonumber(term), '')
+    set(kd, who, term, '')
     return token - now > day and who or who .. '\n' .. text(token) .. ' ' .. (kd == 'r' and -1 or mint(kd, who, token))
   end
-  set(kd, who, tonumber(claim), 'called ')
+  set(kd, who, claim, 'called ')
   if tonumber(kd) then slot(kd, who) end
   return who
 end
@@ -100,6 +99,7 @@ local function pass()
     if not fits(kd) then break end
     local free = resting(true)
     local message = free and who or give(head, kd, claim, term, channel, who)
+    if not free then call('ZREM', L, head) end -- last: a line that is empty for a moment loses its TTL
     if channel ~= '' and who ~= id then redis.pcall('PUBLISH', channel, message) end -- without the right, waiters poll
     if free or kd == 'm' then break end
     head = first()

@@ -20,6 +20,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/redlatch/redlatch/conformance/redistest"
 	"github.com/redlatch/redlatch/tests/chaos"
 )
 
@@ -34,6 +35,11 @@ func main() {
 	flag.IntVar(&cfg.Callers, "callers", 4, "goroutines of each worker that take locks")
 	flag.DurationVar(&cfg.Guard, "guard", 0, "kill servers without persistence, with this RestartGuard, and nothing else")
 	flag.DurationVar(&cfg.KillWorkers, "fleet", 0, "kill and restart one of the workers about this often, and break nothing else")
+	flag.StringVar(&cfg.On, "on", "", "sentinel or cluster: one such deployment in place of independent servers")
+	flag.Func("image", "server to use, such as valkey-9; may be repeated (default redis-7.0, redis-8.0, valkey-8.1)", func(name string) error {
+		cfg.Images = append(cfg.Images, redistest.Image(name))
+		return nil
+	})
 	nodes := flag.String("nodes", "3,5", "numbers of servers, one for each round by turns")
 	workers := flag.String("workers", "", "adapters of the workers (default two of each: goredis, redigo, rueidis)")
 	flag.Parse()
