@@ -66,7 +66,7 @@ type Options struct {
 	// server again. That saves a round trip in each hand-over, which matters only for a lock that is
 	// held for about as long. The price: if a waiter's machine dies or its process is stopped, and its
 	// turn comes within Expiry / 10 of its arrival, the lock is unused for Expiry and not for 100 ms.
-	// The Redis user needs PUBSUB NUMSUB. Clients of one name need not agree on it.
+	// Clients of one name need not agree on it, but all need the right to PUBSUB NUMSUB.
 	// Only with one node, and without RestartGuard. Default: false.
 	GrantByMessage bool
 
@@ -74,7 +74,7 @@ type Options struct {
 	KeyPrefix string
 
 	// Label names this process to an operator who looks at a holder or a waiter: "redis-cli GET name"
-	// answers with 32 random hexadecimal digits, a colon and the label. "-": no label, only the digits.
+	// ends with 32 random hexadecimal digits, a colon and the label. "-": no label, only the digits.
 	// At most 31 bytes, of characters that can be printed. Default: the machine's name, a slash and
 	// the number of the process, such as "web-1/4711".
 	Label string

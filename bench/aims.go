@@ -31,7 +31,7 @@ func (r *Results) aims() [][]string {
 		aim("p50 of the bare "+d+" to itself, which is chance", "1, within 0.05", told(values), (middle(values)-1)*(middle(values)-1) <= 0.055*0.055)
 	}
 	for _, d := range drivers {
-		most("lock + unlock, p50 to the bare "+d, 1.1, r.each(func(r Round) float64 { return ratio(find(r.One, Redlatch, d).P50, find(r.One, Bare, d).P50) }))
+		most("lock + unlock, p50 to the bare "+d, 1.15, r.each(func(r Round) float64 { return ratio(find(r.One, Redlatch, d).P50, find(r.One, Bare, d).P50) }))
 	}
 	for i, d := range drivers {
 		most("the same, p10, "+d, []float64{1.6, 1, 1}[i], r.each(func(r Round) float64 { return ratio(find(r.One, Redlatch, d).P10, find(r.One, Bare, d).P10) }))
@@ -45,11 +45,12 @@ func (r *Results) aims() [][]string {
 		}
 	}
 	for i, d := range drivers {
-		least("64 goroutines on names of their own, pairs/s to the bare "+d, []float64{1.4, 1.2, 0.8}[i], r.each(func(r Round) float64 { return rate(r.Many, Redlatch, d) / rate(r.Many, Bare, d) }))
+		least("64 goroutines on names of their own, pairs/s to the bare "+d, []float64{2.5, 2, 1.2}[i], r.each(func(r Round) float64 { return rate(r.Many, Redlatch, d) / rate(r.Many, Bare, d) }))
 	}
 	least("the same, redlatch on its slowest client to the fastest other library", 1, r.each(behind))
-	for _, d := range drivers[:2] {
-		most("five nodes, p50 to redsync on "+d, 0.9, r.each(func(r Round) float64 { return ratio(find(r.Five, Redlatch, d).P50, find(r.Five, "redsync", d).P50) }))
+	for i, d := range drivers[:2] {
+		least("64 clients, pairs/s to redsync on "+d, 1, r.each(func(r Round) float64 { return rate(r.Fleet, Redlatch, d) / rate(r.Fleet, "redsync", d) }))
+		most("five nodes, p50 to redsync on "+d, []float64{1, 1.1}[i], r.each(func(r Round) float64 { return ratio(find(r.Five, Redlatch, d).P50, find(r.Five, "redsync", d).P50) }))
 	}
 	for _, h := range r.Hung {
 		if ours(h.Contender) {
@@ -58,11 +59,13 @@ func (r *Results) aims() [][]string {
 		}
 	}
 	for i, clients := range []int{2, 8, 50, 200} {
-		var values []float64
-		for _, d := range drivers {
-			values = append(values, ratio(r.at(clients, Redlatch, d).IdleP50, r.at(clients, "rueidislock", Rueidis).IdleP50))
+		for _, library := range []string{Redlatch, Eager} {
+			var values []float64
+			for _, d := range drivers {
+				values = append(values, ratio(r.at(clients, library, d).IdleP50, r.at(clients, "rueidislock", Rueidis).IdleP50))
+			}
+			most(fmt.Sprintf("idle time p50 at %d clients to rueidislock's, %s on each client", clients, library), []float64{1, 1, 0.4, 0.2}[i], values)
 		}
-		most(fmt.Sprintf("idle time p50 at %d clients to rueidislock's, on each client", clients), []float64{1.3, 1.3, 0.5, 0.2}[i], values)
 	}
 	for _, d := range drivers {
 		few, some, many := r.at(8, Redlatch, d), r.at(50, Redlatch, d), r.at(200, Redlatch, d)

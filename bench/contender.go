@@ -3,6 +3,8 @@ package bench
 import (
 	"context"
 	"slices"
+
+	"github.com/redlatch/redlatch"
 )
 
 // A Contender is something that locks: a library on one client, or a bare client.
@@ -41,10 +43,11 @@ const (
 	Rueidis = "rueidis"
 )
 
-// Redlatch is this project's library, Bare a client without a library, and Again the same client once
+// Redlatch is this project's library, Eager the same with an option, Bare a client without a library, and Again the same client once
 // more: what Bare and Again differ by is chance.
 const (
 	Redlatch = "redlatch"
+	Eager    = "redlatch with GrantByMessage"
 	Bare     = "bare client"
 	Again    = "bare client again"
 )
@@ -62,6 +65,15 @@ func Contenders() []Contender {
 		{"redislock", GoRedis, false, true, dialRedislock},
 		{"rueidislock", Rueidis, false, true, dialRueidislock},
 	})
+}
+
+// Waiting returns the contenders for a lock that is held.
+func Waiting() []Contender {
+	eager := Ours(&redlatch.Options{GrantByMessage: true})
+	for i := range eager {
+		eager[i].Library, eager[i].Nodes = Eager, false
+	}
+	return append(Select(Contenders(), func(c Contender) bool { return c.Waits }), eager...)
 }
 
 // Select returns the contenders for which keep is true.

@@ -79,7 +79,7 @@ func (r *Results) pairRows() (rows [][]string) {
 
 // idleRows tells of contended locks, a row for each contender.
 func (r *Results) idleRows() (rows [][]string) {
-	for _, c := range Contenders() {
+	for _, c := range Waiting() {
 		h := r.at(50, c.Library, c.Driver)
 		if h.PerSecond == 0 {
 			continue
@@ -129,7 +129,7 @@ summary and the method. Times are in us.
 	b.WriteString("\n64 goroutines of one process, each with its own name; processor time for a pair.\n\n")
 	table(&b, []string{"", "pairs/s", "client", "server"}, manyRows(r.middling().Many))
 	b.WriteString("\n64 clients with their own connections, as in 64 processes.\n\n")
-	table(&b, []string{"", "pairs/s", "client", "server"}, manyRows(r.Fleet))
+	table(&b, []string{"", "pairs/s", "client", "server"}, manyRows(r.middling().Fleet))
 	if len(r.Instructions) > 0 {
 		b.WriteString("\nThousands of instructions that the server executes for a pair, by callgrind.\n\n")
 		table(&b, []string{"", "instructions"}, r.instructionRows())

@@ -27,9 +27,9 @@ func made() *Results {
 		}
 		many := Throughput{Contender: c, PerSecond: 10000, Client: p50 / 10, Server: p50 / 5}
 		if ours(c) {
-			many.PerSecond = 20000
+			many.PerSecond = 30000
 		}
-		round.Many = append(round.Many, many)
+		round.Many, round.Fleet = append(round.Many, many), append(round.Fleet, many)
 		if c.Nodes {
 			if ours(c) {
 				u.P50 /= 2
@@ -67,7 +67,7 @@ func TestMarkdown(t *testing.T) {
 	}
 	for _, want := range []string{
 		"on 2026-01-02 (a machine, a server on loopback)",
-		"| redlatch on go-redis | 100 | 20 | 25 | 20000 | 50 |",
+		"| redlatch on go-redis | 100 | 20 | 25 | 30000 | 50 |",
 		"| redlatch on redigo | 100 | 100 | 100 | 100 | 4.0 | 10 to 11 |",
 		"a limit of 5s for an attempt",
 	} {
@@ -76,8 +76,8 @@ func TestMarkdown(t *testing.T) {
 		}
 	}
 	for _, want := range []string{
-		"- 64 callers on names of their own, thousands of pairs a second: redlatch on go-redis 20, redlatch on redigo 20, redlatch on rueidis 20, bare client on go-redis 10,",
-		"| lock + unlock, p50 to the bare rueidis | at most 1.1 | 1.00 1.00 1.00 1.00 1.00 | reached |",
+		"- 64 callers on names of their own, thousands of pairs a second: redlatch on go-redis 30, redlatch on redigo 30, redlatch on rueidis 30, bare client on go-redis 10,",
+		"| lock + unlock, p50 to the bare rueidis | at most 1.15 | 1.00 1.00 1.00 1.00 1.00 | reached |",
 		"| commands for a hand-over at 8, 50, 200 clients, redigo | at most 6, alike within 1.5 | 4.0, 4.0, 40.0 | **missed** |",
 		"| 50 | redlatch on go-redis | 4.0 | 6.0 | 0.5 | 6.5 | 100 |",
 		"| redlatch on rueidis | 100 | 100 | 200 | 20 | 2.0 | 25.0 |",

@@ -15,7 +15,6 @@ type Results struct {
 	Machine      string
 	Server       string
 	Rounds       []Round
-	Fleet        []Throughput   // 64 clients on one node
 	Instructions []Instructions // none where there is no valgrind
 	Far          []Far
 	Growth       []Growth
@@ -29,9 +28,10 @@ type Results struct {
 // A Round is one of several, in each of which all contenders took turns: what they tell of the same
 // thing differs by what the machine does besides.
 type Round struct {
-	One  []Uncontended // on one node, with the bare clients twice
-	Five []Uncontended // on five nodes
-	Many []Throughput  // 64 goroutines on one node
+	One   []Uncontended // on one node, with the bare clients twice
+	Five  []Uncontended // on five nodes
+	Many  []Throughput  // 64 goroutines on one node
+	Fleet []Throughput  // 64 clients on one node
 }
 
 // What a contest of the main table is made of.
@@ -68,7 +68,6 @@ func Run(ctx context.Context, short bool, say func(string)) (_ *Results, err err
 		run  func(context.Context, *Servers, plan) error
 	}{
 		{"lock and unlock of a free name", r.free},
-		{"many clients", r.fleet},
 		{"the server's instructions", r.instructions},
 		{"longer ways", r.far},
 		{"many names", r.growth},
@@ -118,19 +117,16 @@ func (r *Results) free(ctx context.Context, s *Servers, p plan) error {
 		if err != nil {
 			return err
 		}
-		r.Rounds = append(r.Rounds, Round{one, five, many})
-	}
-	return nil
-}
-
-func (r *Results) fleet(ctx context.Context, s *Servers, p plan) error {
-	for _, c := range Contenders() {
-		c.Dial = c.fleet(64)
-		many, err := MeasureThroughput(ctx, s, []Contender{c}, 64, p.d(600*time.Millisecond))
-		if err != nil {
-			return err
+		round := Round{One: one, Five: five, Many: many}
+		for _, c := range Contenders() {
+			c.Dial = c.fleet(64)
+			fleet, err := MeasureThroughput(ctx, s, []Contender{c}, 64, p.d(400*time.Millisecond))
+			if err != nil {
+				return err
+			}
+			round.Fleet = append(round.Fleet, fleet...)
 		}
-		r.Fleet = append(r.Fleet, many...)
+		r.Rounds = append(r.Rounds, round)
 	}
 	return nil
 }
@@ -188,7 +184,7 @@ func (r *Results) hung(ctx context.Context, s *Servers, p plan) error {
 }
 
 func (r *Results) handOver(ctx context.Context, s *Servers, p plan) error {
-	waiting := Select(Contenders(), func(c Contender) bool { return c.Waits })
+	waiting := Waiting()
 	for i, clients := range []int{2, 8, 50, 200} {
 		length := 2 * time.Second
 		if clients == 50 {

@@ -73,13 +73,13 @@ func (s *Set) Close() error {
 		return nil
 	}
 	close(s.Calls.Closed)
-	s.Agenda.retryAll() // the last chance
+	s.Schedule.retryAll() // the last chance
 
 	ctx, cancel := context.WithTimeout(context.Background(), s.Opt.Expiry)
 	defer cancel()
 	hope := time.AfterFunc(s.Opt.Window(), cancel) // of another answer
 	defer hope.Stop()
-	leases := s.Agenda.leases()
+	leases := s.Schedule.leases()
 	errs := make([]error, len(leases))
 	var wg sync.WaitGroup
 	var taken atomic.Int64
@@ -95,11 +95,11 @@ func (s *Set) Close() error {
 	}
 	wg.Wait()
 	for range lastTries {
-		if s.Calls.settle(ctx); ctx.Err() != nil || !s.Agenda.retryAll() {
+		if s.Calls.settle(ctx); ctx.Err() != nil || !s.Schedule.retryAll() {
 			break
 		}
 	}
-	s.Agenda.close()
+	s.Schedule.close()
 	for _, n := range s.Nodes {
 		defer n.prompt.close()
 		n.Waiters.stop(ctx)

@@ -1,7 +1,7 @@
 // Package cluster is a set of nodes, and everything that is true of a node whatever is asked
 // of it. It knows no lock: leases and waiters are interfaces here.
 //
-// A [Set] is the nodes of one provider with its options. It has the timers of its leases and retries (agenda.go), hands events to
+// A [Set] is the nodes of one provider with its options. It has the timers of its leases and retries (schedule.go), hands events to
 // the user's function (observer.go), and ends all of that in [Set.Close].
 //
 // A [Node] is one Scripter and what its answers have shown (health.go, plain.go). A call goes through [Node.Run], through

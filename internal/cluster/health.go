@@ -92,7 +92,7 @@ func (h *health) failed(ctx *CallContext, sent quorum.Time, err error) error {
 func (h *health) learn(sent quorum.Time, reply script.Reply) {
 	now := h.node.set.Mono()
 	if h.failing.Load() && h.turn(nil) && h.seldom(&h.hurried) { // not at once: the caller with the answer goes first
-		h.node.set.Agenda.hurry(h.node, now+int64(h.leastPause()))
+		h.node.set.Schedule.hurry(h.node, now+int64(h.leastPause()))
 	}
 	if h.slow.Load() || h.word.Load() != nil {
 		h.slow.Store(false)

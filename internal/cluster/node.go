@@ -41,7 +41,7 @@ func newNode(s *Set, index int, sc core.Scripter, waiters Audience) *Node {
 	n.Remains.life, n.Remains.of = s.Opt.Expiry, map[string][]*Removal{}
 	n.underWay.calls, n.batchers.of = map[*call]bool{}, map[string]*batcher{}
 	n.Waiters.node, n.Waiters.Channel, n.Waiters.to = n, s.Opt.KeyPrefix+"redlatch:"+s.id, waiters
-	n.Holders.node, n.Holders.Channel, n.Holders.to = n, s.Opt.KeyPrefix+"redlatch:holders", &s.Agenda
+	n.Holders.node, n.Holders.Channel, n.Holders.to = n, s.Opt.KeyPrefix+"redlatch:holders", &s.Schedule
 	return n
 }
 
@@ -130,7 +130,7 @@ func (n *Node) runOnce(ctx *CallContext, c script.Call) (script.Reply, error) {
 	return n.eval(ctx, c)
 }
 
-// eval makes a call by itself. Where the node does not know the script, only the answer to its source tells how long the way is,
+// eval makes a call by itself. If the node does not know the script, only the answer to its source tells how long the way is,
 // and what the server's clock shows.
 func (n *Node) eval(ctx *CallContext, c script.Call) (reply script.Reply, err error) {
 	sent := n.set.Mono()

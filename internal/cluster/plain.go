@@ -14,8 +14,9 @@ const plainPause = 200 * time.Millisecond
 
 // plain is what is known of plain commands on a node.
 type plain struct {
-	from atomic.Int64 // a quorum.Time: from when they may be tried
-	drop atomic.Int64 // how the server deletes a value: see script.Drop
+	from  atomic.Int64 // a quorum.Time: from when they may be tried
+	drop  atomic.Int64 // how the server deletes a value: see script.Drop
+	works atomic.Bool  // that has been answered
 }
 
 // TakesPlain reports whether a lock with that key may be taken by plain commands with that token. It has to be what the server's
@@ -37,18 +38,22 @@ func (p *plain) Missed(status script.Status, now quorum.Time) {
 }
 
 // Drop gives back a mutex that plain commands have taken, by run, and reports whether that is all: else somebody waits, or the
-// node has failed. A command that fails is not tried again, since a proxy may not know it.
+// node has failed. If a command fails the first time, it is not tried again: a proxy may not know it.
 func (n *Node) Drop(key, value string, run func(script.Call) (script.Reply, error)) bool {
 	by := n.Plain.drop.Load()
 	reply, err := run(script.Drop(key, value, by))
 	switch {
-	case err != nil && by > script.ByScript && err != ErrSlow:
-		n.Plain.drop.Store(script.ByScript)
+	case err == ErrSlow || err != nil && by <= script.ByScript:
+	case err != nil && n.Plain.works.Swap(false): // it may be another server by now
+		n.Plain.drop.Store(0)
 	case err != nil:
+		n.Plain.drop.CompareAndSwap(by, script.ByScript)
 	case reply[0] == 0:
 		n.Plain.Missed(script.Vain, n.set.Mono())
 	case by == 0:
 		n.Plain.drop.CompareAndSwap(0, reply[0])
+	case by > script.ByScript:
+		n.Plain.works.Store(true)
 	}
 	return err == nil && reply[0] > 0
 }

@@ -21,7 +21,7 @@ type Set struct {
 	ErrNoAnswer error
 	Calls       calls
 	Gate        gate
-	Agenda      agenda
+	Schedule    schedule
 	Observer    observer
 
 	id              string                // random; names the probe key and the waiters' channel
@@ -49,7 +49,7 @@ func New(scripters []core.Scripter, opt Options, waiters Audience) (*Set, error)
 		s.wall = w.WallClock
 	}
 	now := s.Now()
-	s.Agenda.set, s.Agenda.apart = s, now.Wall-now.Mono
+	s.Schedule.set, s.Schedule.apart = s, now.Wall-now.Mono
 	return s, nil
 }
 

@@ -27,7 +27,7 @@ func TestNothingBeginsAfterClose(t *testing.T) {
 	if err := s.Close(); err != nil {
 		t.Fatal(err)
 	}
-	if s.Calls.Enter() || s.Agenda.Add(leaseOf{}, &Timer{}, 0) || s.Agenda.Retry(s.Nodes[0], 0, func(bool) { t.Error("something was tried again") }) {
+	if s.Calls.Enter() || s.Schedule.Add(leaseOf{}, &Timer{}, 0) || s.Schedule.Retry(s.Nodes[0], 0, func(bool) { t.Error("something was tried again") }) {
 		t.Error("a call, a lease or a retry has begun")
 	}
 }

@@ -100,7 +100,7 @@ func (h *hold) step() {
 		}
 	}
 	if h.m.Phase == quorum.Held && leased {
-		h.lock.set.Agenda.Postpone(&h.due, h.look, early)
+		h.lock.set.Schedule.Postpone(&h.due, h.look, early)
 	}
 	h.notify()
 }
@@ -157,7 +157,7 @@ func (h *hold) ends() {
 		}
 	}
 	if h.lease != nil {
-		l.set.Agenda.Remove(&h.due)
+		l.set.Schedule.Remove(&h.due)
 		if h.m.Reason != quorum.Left {
 			h.lease.lose()
 		}

@@ -39,7 +39,7 @@ type serving struct {
 
 // begin lets a hold that has won be held by a caller.
 func (h *hold) begin(c *caller) (*Lease, error) {
-	if !h.lock.set.Agenda.Add(h, &h.due, h.look) {
+	if !h.lock.set.Schedule.Add(h, &h.due, h.look) {
 		h.finish(quorum.Left)
 		return nil, h.lock.closed()
 	}
@@ -187,7 +187,7 @@ func (h *hold) Act() {
 	now := h.lock.set.Mono()
 	for i, n := range h.lock.nodes {
 		r := &h.m.On[i]
-		if verb, due := r.Due(); verb == quorum.Extend && (due <= now || r.Tries() == 0 && due <= now+h.lock.set.Agenda.Grace()) {
+		if verb, due := r.Due(); verb == quorum.Extend && (due <= now || r.Tries() == 0 && due <= now+h.lock.set.Schedule.Grace()) {
 			r.Queued()
 			n.Backlog.Extend(h.m.Until.Mono, &h.seats[i])
 		}

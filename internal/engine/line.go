@@ -104,11 +104,7 @@ func (c *caller) behind() error {
 	if ln := g.lines[c.lock.line]; ln != nil && len(ln.callers) > 0 {
 		front = ln.callers[0].hold
 	}
-	asks := c.front
 	g.mu.Unlock()
-	if asks { // from this moment on
-		return c.lock.unasked(c.ctx)
-	}
 	if front != nil {
 		front.mu.Lock()
 		defer front.mu.Unlock()

@@ -32,7 +32,7 @@ type seat struct {
 	probes  bool        // that finds out whether the node is back
 }
 
-// A call is one that a seat makes.
+// A call is what a seat sends.
 type call struct {
 	script.Call
 	verb   quorum.Verb
@@ -211,7 +211,7 @@ func (s *seat) later(due, now quorum.Time) {
 		s.probes, due = true, now+probePause
 	}
 	h := s.h
-	s.waking = h.lock.set.Agenda.Retry(s.node, due, func(hurried bool) {
+	s.waking = h.lock.set.Schedule.Retry(s.node, due, func(hurried bool) {
 		h.mu.Lock()
 		defer h.mu.Unlock()
 		if s.waking = false; hurried || s.probes {

@@ -8,7 +8,7 @@ type term struct {
 	heard  Time   // the begin of the latest extension that was answered
 	latest int64  // us of the node's clock: until then a repair may still arrive
 	seen   Time   // when it was known to stand there for good
-	taken  int    // times in a row that others had the place when it was to be put back
+	taken  int    // times in a row that others had the place when a repair came
 	had    bool   // it has had the hold
 	anew   bool   // the hold has come there anew: it does not count until the others prove that they had it all the time
 	repair bool   // put it back

@@ -245,6 +245,9 @@ func TestDeadline(t *testing.T) {
 	if h.Until != at(13_999) {
 		t.Errorf("the deadline is %d ms, want 13999", h.Until.Mono/ms)
 	}
+	if extended(h, 7000, 7001, 0); h.Until != at(13_999) {
+		t.Errorf("one of three nodes has moved the deadline to %d ms", h.Until.Mono/ms)
+	}
 	extended(h, 9000, 14_000, 0, 1)
 	if h.Phase != quorum.Over || h.Reason != quorum.Deadline {
 		t.Errorf("the deadline was passed over: the phase is %v, the reason %v", h.Phase, h.Reason)

@@ -103,7 +103,7 @@ func TestBrokenScript(t *testing.T) {
 	}{
 		{"one holder", "mutex", breakage{"return not holder\n", "return true\n"}},
 		{"a hold is its owner's", "mutex", breakage{"(holder == who or holder == 'called ' .. who) and 1", "holder and 1"}},
-		{"an extension prolongs", "mutex", breakage{"if holder then outlive(K, d) end", ""}},
+		{"an extension prolongs", "mutex", breakage{"if ends or holder == who then outlive(K, d)", "if ends then outlive(K, d) elseif holder == who then return"}},
 		{"no readers beside a writer", "rw", breakage{"return string.sub(soonest[1], 1, 1) == 'r'", "return true"}},
 		{"no writer beside readers", "rw", breakage{"if not soonest[1] or kd == 'w' then return not soonest[1] end", "if not soonest[1] or kd == 'w' then return true end"}},
 		{"a hold ends", "rw", breakage{"return ends <= ms and 0", "return ends == 0 and 0"}},

@@ -462,12 +462,16 @@ func TestWaiterLeavesAMinorityAlone(t *testing.T) {
 // A mutex was passed on once, and is free since. Nobody is kept from it for the sake of other libraries.
 func TestNoGapInAFreeLock(t *testing.T) {
 	in(t, 1, func(w *world) {
+		var asked atomic.Int64
 		lease := w.take(w.new().mutex().Lock)
 		next := w.wait(w.new().mutex().Lock)
 		w.free(lease)
 		w.free(next.within(near, "it is called"))
 		time.Sleep(1200 * time.Millisecond)
-		w.free(w.take(redlatch.Within(w.new().mutex(), near/2).Lock))
+		late := w.client(redlatch.Options{}, counting("acquire", &asked))
+		if w.free(w.take(late.mutex().Lock)); asked.Load() != 1 {
+			w.Errorf("the free mutex was asked for %d times, want once", asked.Load())
+		}
 	})
 }
 

@@ -83,6 +83,18 @@ func TestFreeMutexNeedsNoScript(t *testing.T) {
 	})
 }
 
+func TestPlainHoldCountsFromItsQuestion(t *testing.T) {
+	each(t, func(w *world) {
+		c := w.plainly()
+		asked := time.Now()
+		lease := w.alone(c.mutex().Lock)
+		if got, want := lease.ValidUntil().Sub(asked), expiry-expiry/100-2*time.Millisecond; got != want {
+			w.Errorf("the lease is valid until %v after the question, want %v", got, want)
+		}
+		w.free(lease)
+	})
+}
+
 // Somebody comes for a mutex that plain commands took. It is not deleted then, but given to the waiter.
 func TestWaiterKeepsTheMutexFromBeingDeleted(t *testing.T) {
 	eachServer(t, func(w *world) {
@@ -158,6 +170,24 @@ func TestProxyThatDoesNotKnowTheCommand(t *testing.T) {
 		}
 		if n := refused.Load(); n != 1 {
 			w.Errorf("the proxy has refused %d commands, want 1", n)
+		}
+	})
+}
+
+// The server is replaced, and the new one has another command. That costs no release, and the new command is used from then on.
+func TestServerWithAnotherCommand(t *testing.T) {
+	in(t, 1, func(w *world) {
+		w.Nodes[0].Deletes = "DELEX"
+		c := w.plainly()
+		w.free(w.alone(c.mutex().Lock))
+		w.Nodes[0].Deletes = "DELIFEQ"
+		before := w.stats.Deletions.Load()
+		for range 3 {
+			w.free(w.alone(c.mutex().Lock))
+			w.tidy()
+		}
+		if n := w.stats.Deletions.Load() - before; n != 1 {
+			w.Errorf("got %d releases by the new command, want the third: the second finds out that it is there", n)
 		}
 	})
 }

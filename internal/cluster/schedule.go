@@ -12,8 +12,8 @@ import (
 // maxRetries is how many retries in the background a set keeps. What is dropped above it ends by its TTL on the node.
 const maxRetries = 4096
 
-// An agenda has a timer for each live lease, and for each release that is to be sent again. One time.Timer serves them all.
-type agenda struct {
+// A schedule has a timer for each live lease, and for each release that waits for its retry. One time.Timer serves them all.
+type schedule struct {
 	set *Set
 
 	mu      sync.Mutex
@@ -37,7 +37,7 @@ type lease interface {
 	Close(ctx context.Context) error
 }
 
-// A Timer is an entry of the agenda, to whose mutex its fields belong.
+// A Timer is an entry of the schedule, to whose mutex its fields belong.
 type Timer struct {
 	at    quorum.Time
 	place int   // in the heap, from 1; 0: it is not there
@@ -63,121 +63,121 @@ func (ts *timers) Pop() any {
 }
 
 // Add registers a live lease with its first timer; false: the set is closed.
-func (a *agenda) Add(l lease, t *Timer, at quorum.Time) bool {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	if a.set.Calls.closed.Load() {
+func (s *schedule) Add(l lease, t *Timer, at quorum.Time) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.set.Calls.closed.Load() {
 		return false
 	}
 	*t = Timer{at: at, lease: l, early: true}
-	heap.Push(&a.timers, t)
-	a.arm()
+	heap.Push(&s.timers, t)
+	s.arm()
 	return true
 }
 
 // Postpone sets a lease's timer to another time.
-func (a *agenda) Postpone(t *Timer, at quorum.Time, early bool) {
-	a.mu.Lock()
-	defer a.mu.Unlock()
+func (s *schedule) Postpone(t *Timer, at quorum.Time, early bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
 	t.at, t.early = at, early
-	heap.Fix(&a.timers, t.place-1)
-	a.arm()
+	heap.Fix(&s.timers, t.place-1)
+	s.arm()
 }
 
 // Remove drops the timer of a lease that has ended. The common one may go off once more, for nobody.
-func (a *agenda) Remove(t *Timer) {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	heap.Remove(&a.timers, t.place-1)
+func (s *schedule) Remove(t *Timer) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	heap.Remove(&s.timers, t.place-1)
 }
 
 // Retry calls retry at that time, or hurried before if the node answers again or the set is closed. It returns false if too much
 // waits already, or Close has given up.
-func (a *agenda) Retry(n *Node, at quorum.Time, retry func(hurried bool)) bool {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	if a.closed || a.retries >= maxRetries {
+func (s *schedule) Retry(n *Node, at quorum.Time, retry func(hurried bool)) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.closed || s.retries >= maxRetries {
 		return false
 	}
-	a.retries++
-	heap.Push(&a.timers, &Timer{at: at, node: n, retry: retry})
-	a.arm()
+	s.retries++
+	heap.Push(&s.timers, &Timer{at: at, node: n, retry: retry})
+	s.arm()
 	return true
 }
 
 // hurry moves the retries of a node, or with nil of all nodes, to that time. It reports whether any retry waits.
-func (a *agenda) hurry(n *Node, to quorum.Time) bool {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	for _, t := range a.timers {
+func (s *schedule) hurry(n *Node, to quorum.Time) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, t := range s.timers {
 		if t.lease == nil && (n == nil || t.node == n) {
 			t.at, t.early = to, true
 		}
 	}
-	heap.Init(&a.timers)
-	a.arm()
-	return a.retries > 0
+	heap.Init(&s.timers)
+	s.arm()
+	return s.retries > 0
 }
 
 // retryAll makes all retries now, and reports whether there were any.
-func (a *agenda) retryAll() bool {
-	defer a.fire()
-	return a.hurry(nil, 1)
+func (s *schedule) retryAll() bool {
+	defer s.fire()
+	return s.hurry(nil, 1)
 }
 
 // close drops all retries; what they would have removed ends by its TTL.
-func (a *agenda) close() {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	if a.timers, a.closed = nil, true; a.timer != nil {
-		a.timer.Stop()
+func (s *schedule) close() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.timers, s.closed = nil, true; s.timer != nil {
+		s.timer.Stop()
 	}
 }
 
 // Grace is how much earlier than due a lease may be extended, so that many go together.
-func (a *agenda) Grace() quorum.Time { return int64(a.set.Opt.ExtensionCadence / 64) }
+func (s *schedule) Grace() quorum.Time { return int64(s.set.Opt.ExtensionCadence / 64) }
 
 // arm sets the common timer for the first entry, or for the next look at the clocks. It is called with mu held.
-func (a *agenda) arm() {
-	if len(a.timers) == 0 || a.rings != 0 && a.rings <= a.timers[0].at {
+func (s *schedule) arm() {
+	if len(s.timers) == 0 || s.rings != 0 && s.rings <= s.timers[0].at {
 		return
 	}
-	now := a.set.Mono()
-	if a.looks <= now { // fire has looked, or nothing was there to look for
-		a.looks = now + int64(min(time.Second, a.set.Opt.Expiry/10))
+	now := s.set.Mono()
+	if s.looks <= now { // fire has looked, or nothing was there to look for
+		s.looks = now + int64(min(time.Second, s.set.Opt.Expiry/10))
 	}
-	a.rings = min(a.timers[0].at, a.looks)
-	if d := time.Duration(a.rings - now); a.timer == nil {
-		a.timer = time.AfterFunc(d, a.fire)
+	s.rings = min(s.timers[0].at, s.looks)
+	if d := time.Duration(s.rings - now); s.timer == nil {
+		s.timer = time.AfterFunc(d, s.fire)
 	} else {
-		a.timer.Reset(d)
+		s.timer.Reset(d)
 	}
 }
 
 // fire does what is due.
-func (a *agenda) fire() {
-	a.set.Calls.Begun()
-	defer a.set.Calls.Ended()
-	now := a.set.Now()
+func (s *schedule) fire() {
+	s.set.Calls.Begun()
+	defer s.set.Calls.Ended()
+	now := s.set.Now()
 	var due []Timer
-	a.mu.Lock()
-	for len(a.timers) > 0 {
-		t := a.timers[0]
-		if t.at > now.Mono && (t.lease == nil || !t.early || t.at > now.Mono+a.Grace()) {
+	s.mu.Lock()
+	for len(s.timers) > 0 {
+		t := s.timers[0]
+		if t.at > now.Mono && (t.lease == nil || !t.early || t.at > now.Mono+s.Grace()) {
 			break
 		}
 		if due = append(due, *t); t.lease == nil {
-			a.retries--
-			heap.Pop(&a.timers)
+			s.retries--
+			heap.Pop(&s.timers)
 		} else {
 			t.at = quorum.Never // until it has acted
-			heap.Fix(&a.timers, 0)
+			heap.Fix(&s.timers, 0)
 		}
 	}
-	suspicious := now.Mono >= a.looks && a.suspicious(now)
-	a.rings = 0
-	a.arm()
-	a.mu.Unlock()
+	suspicious := now.Mono >= s.looks && s.suspicious(now)
+	s.rings = 0
+	s.arm()
+	s.mu.Unlock()
 	for _, t := range due {
 		if t.lease == nil {
 			t.retry(t.early)
@@ -186,24 +186,24 @@ func (a *agenda) fire() {
 		}
 	}
 	if suspicious {
-		a.Hear("")
+		s.Hear("")
 	}
 }
 
 // suspicious compares the two clocks, and reports whether they have moved apart within the last Expiry: a lease that was taken
 // before may end by the wall clock at any time. It is called with mu held.
-func (a *agenda) suspicious(now quorum.Moment) bool {
-	if apart := now.Wall - now.Mono; time.Duration(apart-a.apart).Abs() > time.Millisecond {
-		a.apart, a.suspect = apart, now.Mono+int64(a.set.Opt.Expiry)
+func (s *schedule) suspicious(now quorum.Moment) bool {
+	if apart := now.Wall - now.Mono; time.Duration(apart-s.apart).Abs() > time.Millisecond {
+		s.apart, s.suspect = apart, now.Mono+int64(s.set.Opt.Expiry)
 	}
-	return now.Mono <= a.suspect
+	return now.Mono <= s.suspect
 }
 
 // leases returns the live leases.
-func (a *agenda) leases() (all []lease) {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	for _, t := range a.timers {
+func (s *schedule) leases() (all []lease) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, t := range s.timers {
 		if t.lease != nil {
 			all = append(all, t.lease)
 		}
@@ -212,10 +212,10 @@ func (a *agenda) leases() (all []lease) {
 }
 
 // Hear and Rouse make the live leases an [Audience].
-func (a *agenda) Hear(message string) {
-	for _, l := range a.leases() {
+func (s *schedule) Hear(message string) {
+	for _, l := range s.leases() {
 		l.Hear(message)
 	}
 }
 
-func (a *agenda) Rouse() {} // holders need no message
+func (s *schedule) Rouse() {} // holders need no message
