@@ -20,7 +20,10 @@ type calls struct {
 func (c *calls) IsClosed() bool { return c.closed.Load() }
 
 // Enter counts a user's call in, and reports whether it may begin. [calls.Ended] follows in either case.
-func (c *calls) Enter() bool { return c.count.Add(1) > 0 && !c.closed.Load() }
+func (c *calls) Enter() bool {
+	c.count.Add(1) // first: Close waits for a call that has not seen it
+	return !c.closed.Load()
+}
 
 // Begun counts a call to a node in, until its answer has been taken.
 func (c *calls) Begun() { c.count.Add(1) }
@@ -95,7 +98,8 @@ func (s *Set) Close() error {
 	}
 	wg.Wait()
 	for range lastTries {
-		if s.Calls.settle(ctx); ctx.Err() != nil || !s.Schedule.retryAll() {
+		s.Calls.settle(ctx)
+		if ctx.Err() != nil || !s.Schedule.retryAll() {
 			break
 		}
 	}

@@ -58,7 +58,8 @@ func (l *listener) Exists() bool {
 func (l *listener) Listen() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.users++; l.quit == nil && l.Exists() {
+	l.users++
+	if l.quit == nil && l.Exists() {
 		ctx, quit := context.WithCancel(context.Background())
 		l.quit, l.ended = quit, make(chan struct{})
 		go l.run(ctx, l.ended)
@@ -69,7 +70,8 @@ func (l *listener) Listen() {
 func (l *listener) Unlisten() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	switch l.users--; {
+	l.users--
+	switch {
 	case l.users > 0 || l.quit == nil:
 	case l.idle != nil:
 		l.idle.Reset(linger)

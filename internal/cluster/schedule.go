@@ -40,7 +40,7 @@ type lease interface {
 // A Timer is an entry of the schedule, to whose mutex its fields belong.
 type Timer struct {
 	at    quorum.Time
-	place int   // in the heap, from 1; 0: it is not there
+	place int   // in the heap
 	lease lease // nil: it is a retry
 	early bool  // a lease may act a little earlier, together with others; a retry has been hurried
 
@@ -53,12 +53,22 @@ type timers []*Timer
 
 func (ts timers) Len() int           { return len(ts) }
 func (ts timers) Less(i, j int) bool { return ts[i].at < ts[j].at }
-func (ts timers) Swap(i, j int)      { ts[i], ts[j], ts[i].place, ts[j].place = ts[j], ts[i], j+1, i+1 }
-func (ts *timers) Push(t any)        { *ts, t.(*Timer).place = append(*ts, t.(*Timer)), len(*ts)+1 }
+func (ts timers) Swap(i, j int) {
+	ts[i], ts[j] = ts[j], ts[i]
+	ts[i].place, ts[j].place = i, j
+}
+
+func (ts *timers) Push(x any) {
+	t := x.(*Timer)
+	t.place = len(*ts)
+	*ts = append(*ts, t)
+}
+
 func (ts *timers) Pop() any {
 	last := len(*ts) - 1
 	t := (*ts)[last]
-	(*ts)[last], *ts, t.place = nil, (*ts)[:last], 0
+	(*ts)[last] = nil
+	*ts = (*ts)[:last]
 	return t
 }
 
@@ -68,6 +78,9 @@ func (s *schedule) Add(l lease, t *Timer, at quorum.Time) bool {
 	defer s.mu.Unlock()
 	if s.set.Calls.closed.Load() {
 		return false
+	}
+	if s.rings == 0 { // there was nothing to look at the clocks for
+		s.looks = s.set.Mono() + s.beat()
 	}
 	*t = Timer{at: at, lease: l, early: true}
 	heap.Push(&s.timers, t)
@@ -80,7 +93,7 @@ func (s *schedule) Postpone(t *Timer, at quorum.Time, early bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	t.at, t.early = at, early
-	heap.Fix(&s.timers, t.place-1)
+	heap.Fix(&s.timers, t.place)
 	s.arm()
 }
 
@@ -88,7 +101,7 @@ func (s *schedule) Postpone(t *Timer, at quorum.Time, early bool) {
 func (s *schedule) Remove(t *Timer) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	heap.Remove(&s.timers, t.place-1)
+	heap.Remove(&s.timers, t.place)
 }
 
 // Retry calls retry at that time, or hurried before if the node answers again or the set is closed. It returns false if too much
@@ -129,7 +142,8 @@ func (s *schedule) retryAll() bool {
 func (s *schedule) close() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.timers, s.closed = nil, true; s.timer != nil {
+	s.timers, s.closed = nil, true
+	if s.timer != nil {
 		s.timer.Stop()
 	}
 }
@@ -137,17 +151,16 @@ func (s *schedule) close() {
 // Grace is how much earlier than due a lease may be extended, so that many go together.
 func (s *schedule) Grace() quorum.Time { return int64(s.set.Opt.ExtensionCadence / 64) }
 
+// beat is the time from one look at the clocks to the next.
+func (s *schedule) beat() quorum.Time { return int64(min(time.Second, s.set.Opt.Expiry/10)) }
+
 // arm sets the common timer for the first entry, or for the next look at the clocks. It is called with mu held.
 func (s *schedule) arm() {
 	if len(s.timers) == 0 || s.rings != 0 && s.rings <= s.timers[0].at {
 		return
 	}
-	now := s.set.Mono()
-	if s.looks <= now { // fire has looked, or nothing was there to look for
-		s.looks = now + int64(min(time.Second, s.set.Opt.Expiry/10))
-	}
 	s.rings = min(s.timers[0].at, s.looks)
-	if d := time.Duration(s.rings - now); s.timer == nil {
+	if d := -s.set.Since(s.rings); s.timer == nil {
 		s.timer = time.AfterFunc(d, s.fire)
 	} else {
 		s.timer.Reset(d)
@@ -166,7 +179,8 @@ func (s *schedule) fire() {
 		if t.at > now.Mono && (t.lease == nil || !t.early || t.at > now.Mono+s.Grace()) {
 			break
 		}
-		if due = append(due, *t); t.lease == nil {
+		due = append(due, *t)
+		if t.lease == nil {
 			s.retries--
 			heap.Pop(&s.timers)
 		} else {
@@ -193,6 +207,7 @@ func (s *schedule) fire() {
 // suspicious compares the two clocks, and reports whether they have moved apart within the last Expiry: a lease that was taken
 // before may end by the wall clock at any time. It is called with mu held.
 func (s *schedule) suspicious(now quorum.Moment) bool {
+	s.looks = now.Mono + s.beat()
 	if apart := now.Wall - now.Mono; time.Duration(apart-s.apart).Abs() > time.Millisecond {
 		s.apart, s.suspect = apart, now.Mono+int64(s.set.Opt.Expiry)
 	}

@@ -32,7 +32,8 @@ func (s *seat) answered(c call, reply script.Reply, err error) {
 		s.extended(c, now, reply, err)
 	case c.verb == quorum.Repair:
 		done := err == nil && reply.Status() == script.Done
-		if r.PutBack(now, done, err != nil, reply.Time()); done && h.m.Phase == quorum.Held {
+		r.PutBack(now, done, err != nil, reply.Time())
+		if done && h.m.Phase == quorum.Held {
 			s.tell(observe.Event{Kind: observe.Repaired})
 		}
 	case err == nil:
@@ -74,7 +75,8 @@ func (s *seat) acquired(c call, now quorum.Moment, reply script.Reply, err error
 		s.node.Plain.Missed(reply.Status(), now.Mono)
 		r.Vain(now)
 	case got.Guard != 0:
-		if r.Refused(now, -1, 0, -1); h.m.Phase == quorum.Trying {
+		r.Refused(now, -1, 0, -1)
+		if h.m.Phase == quorum.Trying {
 			h.final = h.lock.errorf(core.ErrInvalid, "Options.RestartGuard is %v, but %v is in force", h.lock.set.Opt.RestartGuard, got.Guard)
 			h.m.End(quorum.Outage, now)
 		}
@@ -99,7 +101,8 @@ func (s *seat) extended(c call, now quorum.Moment, reply script.Reply, err error
 	h, r, until := s.h, &s.h.m.On[s.i], s.h.m.Until
 	switch {
 	case err != nil:
-		if r.Unextended(now); r.Tries() == 1 && h.m.Phase == quorum.Held {
+		r.Unextended(now)
+		if r.Tries() == 1 && h.m.Phase == quorum.Held {
 			s.tell(observe.Event{Kind: observe.NotExtended, Err: err, Left: time.Duration(until.Mono - now.Mono)})
 		}
 	case reply.Status() == script.Done:

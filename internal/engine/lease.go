@@ -169,7 +169,8 @@ func (t *Lease) Listen(ask func()) {
 func (t *Lease) HoldAtLeast(d time.Duration) {
 	t.held(func(h *hold) {
 		now := h.lock.set.Now()
-		if h.least = now.Mono + int64(d); h.m.Until.Left(now) < int64(d) { // the nodes would let others in before, if the holder died now
+		h.least = now.Mono + int64(d)
+		if h.m.Until.Left(now) < int64(d) { // the nodes would let others in before, if the holder died now
 			h.m.Hurry(now)
 			h.step()
 		}

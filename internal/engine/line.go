@@ -126,7 +126,8 @@ func (g *Group) advance(key string) {
 			return
 		}
 		if !c.front {
-			if c.front, c.more = true, i+1 < len(ln.callers); c.turn != nil {
+			c.front, c.more = true, i+1 < len(ln.callers)
+			if c.turn != nil {
 				c.turn <- nil
 			}
 		}

@@ -115,11 +115,13 @@ func (l *Lock) Everywhere(ctx context.Context, c script.Call) ([]Answer, error) 
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	answered := func(i int) (bool, bool) { return came[i].Reply != nil && came[i].Err == nil, came[i].Err != nil }
-	got, silence := m.await(l.rules.Quorum(), len(came), limited.Done(), ctx.Done(), answered), errLeft
+	returned := func(i int) (bool, bool) { return came[i].Reply != nil || came[i].Err != nil, false }
+	got := m.await(l.rules.Quorum(), len(came), limited.Done(), ctx.Done(), answered)
+	silence := errLeft
 	if got != open {
 		moment, cancel := context.WithTimeout(limited, l.soon())
 		defer cancel()
-		m.await(len(came), len(came), moment.Done(), ctx.Done(), func(i int) (bool, bool) { return came[i].Reply != nil || came[i].Err != nil, false })
+		m.await(len(came), len(came), moment.Done(), ctx.Done(), returned)
 	} else if ctx.Err() == nil {
 		silence = l.set.ErrNoAnswer
 	}

@@ -61,7 +61,8 @@ func (s *seat) drop() bool {
 	s.alone = ""
 	h.mu.Unlock()
 	done := s.node.Drop(h.Keys[0], value, func(c script.Call) (script.Reply, error) { return s.node.RunPromptly(h.ctx, nil, c) })
-	if h.mu.Lock(); done {
+	h.mu.Lock()
+	if done {
 		h.m.On[0].Abandon()
 		s.node.Remains.End(h.lock.line, &s.removal)
 	}

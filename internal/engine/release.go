@@ -38,7 +38,8 @@ func (h *hold) release(ctx context.Context, cause error, why observe.Reason) err
 		defer l.Group.over(h)
 	}
 	now := l.set.Now()
-	if h.m.Check(now); h.m.Phase != quorum.Held {
+	h.m.Check(now)
+	if h.m.Phase != quorum.Held {
 		if h.m.Reason == quorum.Revoked || h.m.Reason == quorum.Overdue { // its place was kept until now
 			h.m.Hurry(now)
 		}
@@ -49,7 +50,8 @@ func (h *hold) release(ctx context.Context, cause error, why observe.Reason) err
 	defer l.set.Calls.Ended()
 	t.close(cause, observe.Released, why) // before anybody else is let in
 	h.m.End(quorum.Left, now)
-	if h.ends(); h.seats[0].drop() {
+	h.ends()
+	if h.seats[0].drop() {
 		return nil
 	}
 	for i := range h.seats {
@@ -65,7 +67,8 @@ func (h *hold) release(ctx context.Context, cause error, why observe.Reason) err
 func (t *Lease) removed(ctx context.Context, closing bool) error {
 	h, l := t.of, t.of.lock
 	gone := func(i int) (bool, bool) { return !h.m.On[i].Stands(), h.m.On[i].Tries() > 1 }
-	got, silence := h.await(h.m.Quorum(), len(h.seats), l.set.Silence().Done(), ctx.Done(), gone), l.set.ErrNoAnswer
+	got := h.await(h.m.Quorum(), len(h.seats), l.set.Silence().Done(), ctx.Done(), gone)
+	silence := l.set.ErrNoAnswer
 	if !closing {
 		silence = cmp.Or(ctx.Err(), silence)
 	}

@@ -53,7 +53,8 @@ func (s *seat) begin(verb quorum.Verb, now quorum.Moment) call {
 		}
 		c.Call = h.Acquire(h.fence, max(h.serves, 1), l.set.Opt.RestartGuard, s.stands())
 	case verb == quorum.Extend:
-		if c.Call = h.Extend(h.m.Token); l.Shared && l.set.Opt.RestartGuard == 0 {
+		c.Call = h.Extend(h.m.Token)
+		if l.Shared && l.set.Opt.RestartGuard == 0 {
 			c.Call = c.WithoutLine()
 		}
 	case verb == quorum.Repair:
@@ -214,7 +215,8 @@ func (s *seat) later(due, now quorum.Time) {
 	s.waking = h.lock.set.Schedule.Retry(s.node, due, func(hurried bool) {
 		h.mu.Lock()
 		defer h.mu.Unlock()
-		if s.waking = false; hurried || s.probes {
+		s.waking = false
+		if hurried || s.probes {
 			h.m.Hurry(h.lock.set.Now())
 		}
 		h.step()

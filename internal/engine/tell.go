@@ -56,7 +56,8 @@ func (c *caller) tellRefused(err error) {
 // took fills in how long the call has taken, and how long ago the observer was told of a wait, which is never 0 if it was.
 func (c *caller) took(e observe.Event) observe.Event {
 	now := c.lock.set.Mono()
-	if e.Took = time.Duration(now - c.began); c.waits != 0 {
+	e.Took = time.Duration(now - c.began)
+	if c.waits != 0 {
 		e.Waited = time.Duration(max(now-c.waits, 1))
 	}
 	return e

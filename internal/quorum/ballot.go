@@ -116,7 +116,8 @@ func (r *Record) Refused(now Moment, place int, by int64, left Time) {
 // Vain takes the answer to plain commands that did not find the lock free. They may have left something. Unless others have granted
 // enough by now, the attempt ends: its id may stand ahead of waiters.
 func (r *Record) Vain(now Moment) {
-	if r.joins = true; r.hold.Phase == Trying {
+	r.joins = true // so it is taken to stand there
+	if r.hold.Phase == Trying {
 		r.hold.End(Vain, now)
 	}
 	r.Refused(now, -1, 0, -1)

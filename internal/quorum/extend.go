@@ -64,7 +64,8 @@ func (r *Record) Extended(t0, now Moment, serverTime int64) {
 	if h.Phase != Held {
 		return
 	}
-	if r.next = t0.Mono + h.Cadence; t0.Mono < h.hurried {
+	r.next = t0.Mono + h.Cadence
+	if t0.Mono < h.hurried {
 		r.next = now.Mono
 	}
 	if r.anew && r.seen == 0 && serverTime >= r.latest {
@@ -97,7 +98,8 @@ func (r *Record) Denied(t0, now Moment, serverTime int64, revoked bool) {
 		return
 	}
 	r.deny()
-	if r.tries, r.next = 0, now.Mono; h.Phase == Trying {
+	r.tries, r.next = 0, now.Mono
+	if h.Phase == Trying {
 		return
 	}
 	h.revoked = h.revoked || revoked

@@ -36,7 +36,8 @@ func (r *Record) returned(now Moment) (over bool) {
 	if r.hold.Phase != Over {
 		return false
 	}
-	if r.clean = false; r.creating == 0 {
+	r.clean = false
+	if r.creating == 0 {
 		r.next = now.Mono
 	}
 	return true

@@ -68,7 +68,8 @@ func work(t task) error {
 		if err != nil {
 			return err
 		}
-		if nodes, ends = append(nodes, s), append(ends, end); t.On != "" {
+		nodes, ends = append(nodes, s), append(ends, end)
+		if t.On != "" {
 			break // all addresses are one node
 		}
 	}

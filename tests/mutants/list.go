@@ -58,7 +58,7 @@ var mutants = []mutant{
 	{"Plain commands in vain end their attempt.", "internal/quorum/ballot.go",
 		"\t\tr.hold.End(Vain, now)\n", "", "internal/quorum/TestVainEndsTheAttempt"},
 	{"What they may have left is removed.", "internal/quorum/ballot.go",
-		"if r.joins = true; r.hold", "if r.hold", "internal/quorum/TestVainEndsTheAttempt"},
+		"r.joins = true // so", "// so", "internal/quorum/TestVainEndsTheAttempt"},
 
 	// The scripts.
 	{"A node grants a lock that is free.", "internal/script/lua/head.lua",
