@@ -34,9 +34,12 @@ var (
 // Half of the calls that wait go together, within these bounds: so the server has the other half while this process reads the answers.
 const minTogether, maxTogether = 20, 128
 
-// writePause is the time in which one more write may be under way: over a way of milliseconds
-// many calls cost nobody anything, and waiting would.
-const writePause = 100 * time.Microsecond
+// Two writes may be under way, and one more for each writePause of the way to the server, since waiting costs more there. But each
+// needs a connection, and a client's pool may have few more than maxWrites.
+const (
+	writePause = 100 * time.Microsecond
+	maxWrites  = 8
+)
 
 // batchers has a batcher for each server that a node has had: it may be a cluster.
 type batchers struct {
@@ -69,7 +72,7 @@ func (n *Node) RunPromptly(values context.Context, leave <-chan struct{}, c scri
 		b = &batcher{}
 		all.of[route] = b
 	}
-	if b.writes < 2+int(n.Health.quickest.Load()/int64(writePause)) {
+	if b.writes < min(2+int(n.Health.quickest.Load()/int64(writePause)), maxWrites) {
 		b.writes++
 		all.mu.Unlock()
 		r.makes = []*request{r}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
 	"runtime/debug"
 	"strings"
 	"time"
@@ -171,4 +172,10 @@ func (n *Node) IsPrompt(ctx context.Context) bool {
 // IsSilence reports whether err says that a node has not answered in time, or was not asked since it had not.
 func (s *Set) IsSilence(err error) bool {
 	return errors.Is(err, s.ErrNoAnswer) || errors.Is(err, ErrBusy)
+}
+
+// TimedOut reports whether err says that a call was sent, and that the client or this process has given up waiting for the answer.
+func (s *Set) TimedOut(err error) bool {
+	var e net.Error
+	return errors.Is(err, s.ErrNoAnswer) || errors.As(err, &e) && e.Timeout()
 }

@@ -15,7 +15,7 @@ import (
 // answered makes an event of the answer to a call, and does what is due then.
 func (s *seat) answered(c call, reply script.Reply, err error) {
 	h, r, now := s.h, &s.h.m.On[s.i], s.h.lock.set.Now()
-	if s.strays.Swap(false) {
+	if s.strays.Swap(false) || c.verb == quorum.Acquire && h.lock.set.TimedOut(err) {
 		r.Strayed(now)
 	}
 	if err != nil || h.m.Phase != quorum.Over || h.lease != nil { // what an attempt met stays after what it left has been removed

@@ -120,7 +120,9 @@ func (h *hold) proceed(ctx context.Context) {
 	reply, err := s.node.RunPromptly(c.values, ctx.Done(), c.Call)
 	h.mu.Lock()
 	if err == cluster.ErrSlow { // once more, with all the time that a call has
-		s.strays.Store(true)
+		if verb == quorum.Acquire {
+			s.strays.Store(true)
+		}
 		go s.make(c)
 		h.step()
 		return

@@ -38,9 +38,10 @@ func (c *caller) take(asked quorum.Moment, token int64) (*Lease, error) {
 	h.plain = token
 	h.m, h.look = quorum.Taken(&l.rules, asked, now, token)
 	switch {
-	case err == cluster.ErrSlow:
-		h.m.On[0].Strayed(now)
 	case err != nil:
+		if err == cluster.ErrSlow || l.set.TimedOut(err) {
+			h.m.On[0].Strayed(now)
+		}
 	case reply.Status() != script.Done:
 		n.Plain.Missed(reply.Status(), now.Mono)
 	case h.m.Until.Left(now) >= l.rules.Least:

@@ -170,7 +170,7 @@ func growStack() byte {
 // run makes a call, without the mutex.
 func (s *seat) run(c call) (script.Reply, error) {
 	h, l, n := s.h, s.h.lock, s.node
-	ctx := &cluster.CallContext{Values: c.values, Left: &h.left, Strays: &s.strays, Keeps: c.verb == quorum.Extend}
+	ctx := &cluster.CallContext{Values: c.values, Left: &h.left, Keeps: c.verb == quorum.Extend}
 	if c.verb == quorum.Release {
 		ctx.Context = l.set.Silence() // its answer is worth as much when it comes late
 		if c.value != "" && n.Drop(c.Key, c.value, func(c script.Call) (script.Reply, error) { return n.Run(ctx, c) }) {
@@ -183,6 +183,9 @@ func (s *seat) run(c call) (script.Reply, error) {
 		return reply, err
 	}
 	ctx.Context = l.set.Window()
+	if c.verb != quorum.Extend { // which creates nothing
+		ctx.Strays = &s.strays
+	}
 	if c.verb != quorum.Acquire || h.m.Waits || c.value != "" {
 		return l.run(n, ctx, c.Call)
 	}
@@ -208,7 +211,7 @@ func (s *seat) later(due, now quorum.Time) {
 	if s.waking {
 		return
 	}
-	if due > now+probePause && (s.probes || s.node.Health.Retrying.CompareAndSwap(false, true)) {
+	if due > now+probePause && s.h.m.On[s.i].Tries() > 0 && (s.probes || s.node.Health.Retrying.CompareAndSwap(false, true)) {
 		s.probes, due = true, now+probePause
 	}
 	h := s.h

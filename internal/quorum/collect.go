@@ -101,7 +101,8 @@ func (h *Hold) hold(until, now Moment) {
 	first := h.firstExtension(now)
 	for i := range h.On {
 		r := &h.On[i]
-		if r.next = first; r.vote == Refuses {
+		r.next = first
+		if r.vote == Refuses || r.vote == Fails { // it may be needed before that
 			r.next = now.Mono + h.Moment()
 		}
 	}

@@ -91,10 +91,8 @@ func (r *Record) Denied(t0, now Moment, serverTime int64, revoked bool) {
 		return
 	}
 	r.vote, r.heard = Refuses, max(r.heard, t0.Mono)
-	if h.Phase == Held && !r.had && !h.late(now.Mono) && !revoked { // its ticket is about to be called there
-		if r.next = now.Mono; !r.called {
-			r.next += h.Cadence / 2
-		}
+	if h.Phase == Held && !r.had && !h.late(now.Mono) && !revoked { // it has missed the question, and is asked again
+		r.tries, r.next = 0, now.Mono
 		return
 	}
 	r.deny()

@@ -23,8 +23,8 @@ const (
 // been removed, for an owner that is gone: so it is removed again, after growing pauses, until its time would have ended it.
 const firstChase = Time(250e6)
 
-// Strayed notes that a call was given up and is made once more. It may still arrive.
-func (t *trace) Strayed(now Moment) { t.strayed = now.Mono }
+// Strayed notes that a call for the hold was given up without an answer. It may still arrive, whatever later calls are told.
+func (t *trace) Strayed(now Moment) { t.strayed, t.chased = now.Mono, true }
 
 // Abandon leaves what stands on the node to its time.
 func (t *trace) Abandon() { t.stands, t.chased, t.removing = false, false, false }
@@ -48,6 +48,7 @@ func (r *Record) returned(now Moment) (over bool) {
 func (r *Record) Removed(now Moment) {
 	r.removing = false
 	if r.clean {
+		r.tries = 0
 		since := now.Mono - r.strayed
 		r.stands, r.chased = false, r.strayed != 0 && since < r.hold.Expiry
 		r.next = now.Mono + max(since, firstChase)

@@ -60,10 +60,11 @@ type writes struct {
 	*sim.Link
 	t *testing.T
 
-	mu      sync.Mutex
-	alone   int // calls that went by themselves
-	batches int // pipelines
-	mixed   int // pipelines with calls for several kinds of locks
+	mu        sync.Mutex
+	alone     int // calls that went by themselves
+	batches   int // pipelines
+	mixed     int // pipelines with calls for several kinds of locks
+	now, peak int // pipelines under way
 }
 
 // written returns the writes so far.
@@ -111,7 +112,16 @@ func (wr *writes) Pipeline(ctx context.Context, commands [][]string) ([]any, err
 	if len(kinds) > 1 {
 		wr.count(&wr.mixed)
 	}
+	wr.underWay(1)
+	defer wr.underWay(-1)
 	return wr.Link.Pipeline(ctx, commands)
+}
+
+func (wr *writes) underWay(more int) {
+	wr.mu.Lock()
+	defer wr.mu.Unlock()
+	wr.now += more
+	wr.peak = max(wr.peak, wr.now)
 }
 
 // writing returns a client next to the only node, with what counts its writes.
@@ -194,6 +204,28 @@ func TestCallsThatMeetAreOnePipeline(t *testing.T) {
 			w.Errorf("%d writes to give back %d leases, want a quarter at most", n, callers)
 		}
 		w.free(held...)
+	})
+}
+
+// The server is far away, and many callers come one after another. They need few connections, since a client may have no more.
+func TestFewWritesToAFarServer(t *testing.T) {
+	in(t, 1, func(w *world) {
+		wr := &writes{t: w.T}
+		c := w.listed(redlatch.Options{}, func(nodes []core.Scripter) []core.Scripter {
+			w.Clients[0].HonoursCtx, wr.Link = true, nodes[0].(*sim.Link)
+			wr.SetDelay(40*time.Millisecond, 41*time.Millisecond)
+			return []core.Scripter{wr}
+		})
+		w.free(w.take(c.mutex().Lock))
+		var wg sync.WaitGroup
+		for i := range 200 {
+			wg.Go(func() { w.free(w.take(c.Mutex(fmt.Sprint("name-", i)).Lock)) })
+			time.Sleep(time.Millisecond)
+		}
+		wg.Wait()
+		if wr.peak < 2 || wr.peak > 8 {
+			w.Errorf("%d writes were under way at a time, want 2 to 8", wr.peak)
+		}
 	})
 }
 

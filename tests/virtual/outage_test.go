@@ -493,3 +493,26 @@ func TestCancelledBesideNobody(t *testing.T) {
 		}
 	})
 }
+
+// The question to one of three nodes fails, and the node is back a moment later. It gets the hold at once, so that another one may fail.
+func TestNodeThatMissedTheQuestionCountsSoon(t *testing.T) {
+	for _, k := range kinds[:3] {
+		in(t, 3, func(w *world) {
+			var away atomic.Bool
+			c := w.client(redlatch.Options{}, without(2, &away))
+			w.free(w.take(k.lock(c).Lock))
+			away.Store(true)
+			lease := w.take(k.lock(c).Lock)
+			if held := w.holders(k, w.Nodes[2]); held != nil {
+				w.Fatalf("%s: node 2 has %q", k.name, held)
+			}
+			away.Store(false)
+			time.Sleep(time.Second)
+			w.Nodes[0].Pause()
+			time.Sleep(2 * expiry)
+			w.held(lease, k.name+": two of three nodes are healthy")
+			w.Nodes[0].Resume()
+			w.free(lease)
+		})
+	}
+}

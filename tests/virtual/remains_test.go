@@ -3,6 +3,7 @@ package virtual_test
 import (
 	"context"
 	"errors"
+	"os"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -226,6 +227,49 @@ func TestLateCallLeavesNothing(t *testing.T) {
 			w.Errorf("in line are %q, and %d calls were not late, want nobody", line, slow.left.Load())
 		}
 	})
+}
+
+// A packet of a TryLock is lost, and comes when the call is over and the lock is free. The call was sent again and refused, or has
+// timed out. What the late one takes is given back soon, in few calls.
+func TestLateCallOfAFailedTryLeavesNothing(t *testing.T) {
+	for name, timeout := range map[string]time.Duration{"sent again": time.Second, "timed out": 50 * time.Millisecond} {
+		t.Run(name, func(t *testing.T) {
+			eachKind(t, func(w *world, k kind) {
+				var lost, took, releases atomic.Int64
+				c := w.client(redlatch.Options{}, func(tp *tap) {
+					tp.call = func(verb string, pass func() ([]int64, error)) ([]int64, error) {
+						if verb != "acquire" || lost.Add(-1) < 0 {
+							return pass()
+						}
+						time.AfterFunc(400*time.Millisecond, func() {
+							if reply, err := pass(); err == nil {
+								took.Add(reply[0])
+							}
+						})
+						time.Sleep(timeout)
+						return nil, os.ErrDeadlineExceeded
+					}
+				}, counting("release", &releases))
+				c.HonoursCtx = false
+				w.free(w.take(k.lock(c).TryLock))
+				held := w.take(k.next(w.new()).TryLock)
+				lost.Store(int64(len(w.Nodes)))
+				if _, err := k.lock(c).TryLock(w.Context()); err == nil {
+					w.Fatal("TryLock has got a lock that is held")
+				}
+				w.free(held)
+				time.Sleep(time.Second)
+				if took.Load() != int64(len(w.Nodes)) {
+					w.Fatalf("%d late calls have taken the lock, want one on each node", took.Load())
+				}
+				w.free(w.take(k.next(w.new()).TryLock))
+				time.Sleep(2 * expiry)
+				if n := releases.Load(); n > 12*int64(len(w.Nodes)) {
+					w.Errorf("%d releases were sent, want 12 to each node at most", n)
+				}
+			})
+		})
+	}
 }
 
 // One process that locks and unlocks one name on five nodes is in nobody's way, also if one of them is slow to remove a hold.
