@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -14,9 +15,10 @@ import (
 
 // remains is what this process is removing from a node.
 type remains struct {
-	mu   sync.Mutex
-	life time.Duration         // after which a removal is not waited for: the hold's own TTL has ended it
-	of   map[string][]*Removal // by lock
+	mu    sync.Mutex
+	life  time.Duration         // after which a removal is not waited for: the hold's own TTL has ended it
+	of    map[string][]*Removal // by lock
+	count atomic.Int64          // of all locks
 }
 
 // A Removal is the way of one hold from a node, from the hold's end until the node has confirmed or nothing is sent any more.
@@ -30,21 +32,42 @@ func (r *remains) Begin(lock string, m *Removal) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	m.began, r.of[lock] = time.Now(), append(r.of[lock], m)
+	r.count.Add(1)
 }
 
 // End notes that m is over, if it was under way.
 func (r *remains) End(lock string, m *Removal) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if all := slices.DeleteFunc(r.of[lock], func(o *Removal) bool { return o == m }); len(all) > 0 {
-		r.of[lock] = all
+	all := r.of[lock]
+	i := slices.Index(all, m)
+	if i < 0 {
+		return
+	}
+	r.count.Add(-1)
+	if len(all) > 1 {
+		r.of[lock] = slices.Delete(all, i, i+1)
 	} else {
 		delete(r.of, lock)
 	}
 	if m.ended != nil {
 		close(m.ended)
-		m.ended = nil
 	}
+}
+
+// maxLag is how many removals a node may be behind the others.
+const maxLag = 16
+
+// Lags reports whether the node answers, and has many more removals under way than a majority of the nodes. It is far away or
+// slow, and cannot keep up with brief holds: their calls would fill the client's pool, and keep lasting holds from the node.
+func (n *Node) Lags() bool {
+	own, ahead := n.Remains.count.Load(), 0
+	for _, o := range n.set.Nodes {
+		if own > maxLag+2*o.Remains.count.Load() && !o.Health.failing.Load() {
+			ahead++
+		}
+	}
+	return ahead > len(n.set.Nodes)/2 && !n.Health.failing.Load()
 }
 
 // Of returns the removals of a lock that are under way.

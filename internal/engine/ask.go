@@ -62,6 +62,11 @@ func (a *asking) newHold(at quorum.Moment, plain int64) *hold {
 	h := a.lock.newHold(a.ctx)
 	h.m = quorum.New(&a.lock.rules, a.waits && plain == 0, at)
 	h.plain, h.place, h.came = plain, a.place, a.came
+	for i, n := range a.lock.nodes {
+		if len(h.seats) > 1 && n.Lags() {
+			h.m.On[i].Lags()
+		}
+	}
 	return h
 }
 

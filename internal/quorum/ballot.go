@@ -45,6 +45,9 @@ func (r *Record) ask() (Verb, Time) {
 	return Nothing, Never
 }
 
+// Lags notes that the node cannot keep up. It is asked only if the attempt or the hold lasts for a while.
+func (r *Record) Lags() { r.next += r.hold.Soon() }
+
 // Granted takes the grant of a call that began at t0.
 func (r *Record) Granted(t0, now Moment, token int64) {
 	h := r.hold

@@ -101,9 +101,11 @@ func (h *Hold) hold(until, now Moment) {
 	first := h.firstExtension(now)
 	for i := range h.On {
 		r := &h.On[i]
-		r.next = first
-		if r.vote == Refuses || r.vote == Fails { // it may be needed before that
+		switch {
+		case r.vote == Refuses || r.vote == Fails: // it may be needed before that
 			r.next = now.Mono + h.Moment()
+		case r.vote != Silent || r.calls > 0: // else it lags, and has not been asked yet
+			r.next = first
 		}
 	}
 }

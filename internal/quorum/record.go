@@ -45,7 +45,7 @@ func (r *Record) Due() (Verb, Time) {
 		switch {
 		case r.repair && r.creating == 0:
 			return Repair, r.next
-		case r.vote == Refuses && !r.had && !h.late(r.next): // an attempt that did not win gives the node back within moments
+		case (r.vote == Refuses || r.vote == Silent) && !r.had && !h.late(r.next): // an attempt that did not win gives it back within moments
 			if r.creating == 0 {
 				return Acquire, r.next
 			}

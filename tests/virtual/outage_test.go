@@ -516,3 +516,41 @@ func TestNodeThatMissedTheQuestionCountsSoon(t *testing.T) {
 		})
 	}
 }
+
+// One of three nodes is far away, and its client has ten connections. Brief holds come faster than they serve. They do not keep a
+// lease from that node, which needs it when another one fails.
+func TestBriefHoldsDoNotCrowdAFarNode(t *testing.T) {
+	in(t, 3, func(w *world) {
+		pool, waited := make(chan struct{}, 10), atomic.Int64{}
+		c := w.client(redlatch.Options{}, func(tp *tap) {
+			if tp.node.Index != 2 {
+				return
+			}
+			tp.link.SetDelay(40*time.Millisecond, 41*time.Millisecond)
+			tp.call = func(_ string, pass func() ([]int64, error)) ([]int64, error) {
+				if len(pool) == cap(pool) {
+					waited.Add(1)
+				}
+				pool <- struct{}{}
+				defer func() { <-pool }()
+				return pass()
+			}
+		})
+		var locks []taking
+		for i := range 4 {
+			locks = append(locks, c.Mutex(fmt.Sprint("brief-", i)).Lock)
+		}
+		done := make(chan tally)
+		go func() { done <- w.contend(4*time.Second, 5*time.Millisecond, locks...) }()
+		time.Sleep(3 * time.Second)
+		lease := w.take(c.mutex().Lock)
+		if brief := <-done; brief.total() < 1000 || waited.Load() == 0 {
+			w.Errorf("%d brief holds, and %d calls waited for a connection; want a thousand, and some", brief.total(), waited.Load())
+		}
+		w.Nodes[0].Pause()
+		time.Sleep(2 * expiry)
+		w.held(lease, "two of three nodes are healthy")
+		w.Nodes[0].Resume()
+		w.free(lease)
+	})
+}
