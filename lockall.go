@@ -11,7 +11,8 @@ import (
 )
 
 // LockAll takes all of the locks or none. It takes them in an order of its own, so that two
-// callers with the same locks cannot deadlock.
+// callers with the same locks cannot deadlock. If it fails, a [HoldAtLeast] member that it had
+// taken stays closed for its time.
 //
 // The lease that it returns ends when the lease of any member ends, with the same cause. Call
 // Release in that case, too: it releases every member, even if one fails. ValidUntil is the

@@ -44,12 +44,12 @@ func (p *Provider) RWMutex(name string) *RWMutex {
 }
 
 // Semaphore returns the semaphore of that name with limit permits. It uses the first node
-// only, since a majority cannot count permits. Do not give a mutex the same name: both would
+// only, since a majority cannot count permits: all programs must list the same one first. Do not give a mutex the same name: both would
 // use the same key. Semaphore sends nothing.
 //
 // The error is [ErrInvalid] if limit is not from 1 to 2^31 - 1. Other clients may use another
-// limit, as during a deployment that changes it: a caller gets a permit while fewer than its
-// own limit are held.
+// limit, as during a deployment that changes it: the first in line gets a permit while fewer
+// than its own limit are held.
 func (p *Provider) Semaphore(name string, limit int) (*Semaphore, error) {
 	if limit < 1 || limit > math.MaxInt32 {
 		return nil, fmt.Errorf("%w: the limit of semaphore %q is %d, 1 to %d wanted", ErrInvalid, name, limit, math.MaxInt32)

@@ -141,6 +141,7 @@ func (s *seat) Extend() {
 		return
 	}
 	c := s.begin(quorum.Extend, h.lock.set.Now())
+	h.step() // another one is due if this one hangs
 	h.mu.Unlock()
 	s.make(c)
 }

@@ -554,3 +554,17 @@ func TestBriefHoldsDoNotCrowdAFarNode(t *testing.T) {
 		w.free(lease)
 	})
 }
+
+// An extension hangs in a client that ignores its deadline. Another one follows when the window has passed.
+func TestExtensionThatHangsIsNotTheLast(t *testing.T) {
+	in(t, 1, func(w *world) {
+		hangs := &late{verb: "extend", node: -1, by: 3 * time.Second}
+		hangs.left.Store(1)
+		lease := w.take(w.client(redlatch.Options{Expiry: time.Second}, hangs.tap).mutex().Lock)
+		time.Sleep(5 * time.Second)
+		if w.held(lease, "one connection is to blame"); hangs.left.Load() > 0 {
+			w.Error("no extension has hung")
+		}
+		w.free(lease)
+	})
+}
