@@ -91,26 +91,47 @@ func until(ctx context.Context, try func() error) error {
 	return err
 }
 
+// replication returns a field of what a server says of that.
+func replication(ctx context.Context, addr, field string) (string, error) {
+	info, err := command(ctx, addr, "INFO", "replication")
+	_, value, _ := strings.Cut(fmt.Sprint(info), "\n"+field+":")
+	value, _, _ = strings.Cut(value, "\r")
+	return value, err
+}
+
 // failover kills the primary when its replicas have all that it has answered, and starts it again when Sentinel has chosen another one.
 func failover(s *redistest.Sentinel) fault {
 	var old *redistest.Server
-	replicated := func(ctx context.Context) error {
-		info, err := command(ctx, old.Addr(), "INFO", "replication")
-		_, offset, _ := strings.Cut(fmt.Sprint(info), "master_repl_offset:")
-		offset, _, _ = strings.Cut(offset, "\r")
-		if err == nil && strings.Count(fmt.Sprint(info), "state=online,offset="+offset+",") != 2 {
-			err = errors.New("the replicas are behind")
+	// The replicas follow the primary, and with all set, have everything that it has.
+	replicated := func(ctx context.Context, all bool) error {
+		written, err := replication(ctx, old.Addr(), "master_repl_offset")
+		for _, server := range s.Servers() {
+			if server == old || err != nil {
+				continue
+			}
+			var link, port, has string
+			link, err = replication(ctx, server.Addr(), "master_link_status")
+			port, _ = replication(ctx, server.Addr(), "master_port")
+			has, _ = replication(ctx, server.Addr(), "master_repl_offset")
+			if err == nil && (link != "up" || !strings.HasSuffix(old.Addr(), ":"+port) || all && has != written) {
+				err = fmt.Errorf("replica %s is behind", server.Addr())
+			}
 		}
 		return err
 	}
 	begin := func(ctx context.Context) error {
-		if err := until(ctx, func() (err error) { old, err = s.Primary(ctx); return err }); err != nil {
+		if err := until(ctx, func() (err error) {
+			if old, err = s.Primary(ctx); err != nil {
+				return err
+			}
+			return replicated(ctx, false)
+		}); err != nil {
 			return err
 		}
 		if _, err := command(ctx, old.Addr(), "CLIENT", "PAUSE", 60_000, "WRITE"); err != nil {
 			return err
 		}
-		if err := until(ctx, func() error { return replicated(ctx) }); err != nil {
+		if err := until(ctx, func() error { return replicated(ctx, true) }); err != nil {
 			return err
 		}
 		if err := old.Kill(ctx); err != nil {
@@ -119,18 +140,7 @@ func failover(s *redistest.Sentinel) fault {
 		_, err := s.Await(ctx, old)
 		return err
 	}
-	end := func(ctx context.Context) error {
-		if err := old.Restart(ctx); err != nil {
-			return err
-		}
-		return until(ctx, func() error {
-			info, err := command(ctx, old.Addr(), "INFO", "replication")
-			if err == nil && !strings.Contains(fmt.Sprint(info), "master_link_status:up") {
-				err = errors.New("the old primary is no replica yet")
-			}
-			return err
-		})
-	}
+	end := func(ctx context.Context) error { return old.Restart(ctx) }
 	return fault{"primary killed and failed over", 3, 0, 1000 * ms, begin, end}
 }
 
