@@ -8,8 +8,8 @@ import (
 	"github.com/redlatch/redlatch/internal/script"
 )
 
-// plainPause is for how long scripts alone are used after plain commands were in vain: they only get in the way of a lock that
-// everybody wants.
+// plainPause is for how long scripts alone are used after plain commands were in vain, or a mutex had to be waited for: they
+// only get in the way of a lock that everybody wants.
 const plainPause = 200 * time.Millisecond
 
 // plain is what is known of plain commands on a node.

@@ -38,6 +38,9 @@ func (s *seat) answered(c call, reply script.Reply, err error) {
 		}
 	case err == nil:
 		r.Removed(now)
+		if s.holds != 0 && h.Kind == script.Mutex { // it has waited, and so will the next one
+			s.node.Plain.Missed(script.Vain, now.Mono)
+		}
 	case errors.Is(err, core.ErrClosed): // no other release will be told anything else
 		r.Abandon()
 	default:

@@ -157,6 +157,8 @@ var mutants = []mutant{
 		"s.alone, s.calls = \"\", s.calls+1", "s.calls++", "tests/virtual/TestPlainHoldThatWasExtended"},
 	{"So is one that has to be kept.", "internal/engine/quick.go",
 		" || h.least != 0", "", "tests/virtual/TestPlainHoldIsKeptForItsLeastTime"},
+	{"A client that had to wait asks by script next time.", "internal/engine/answer.go",
+		"if s.holds != 0 &&", "if false &&", "tests/virtual/TestNoPlainCommandsAfterAWait"},
 	{"An extension that hangs is followed by another one.", "internal/engine/seat.go",
 		"h.step() // another", "// another", "tests/virtual/TestExtensionThatHangsIsNotTheLast"},
 	{"A try that gave way beside a dead node asks whether others have the lock.", "internal/engine/ask.go",

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/redlatch/redlatch"
@@ -110,6 +111,37 @@ func TestWaiterKeepsTheMutexFromBeingDeleted(t *testing.T) {
 		token()
 		w.free(lease)
 		w.free(next.within(near, "the release has called it"))
+	})
+}
+
+// A client that had to wait will probably have to wait again. It does not ask by plain commands first, however long it has waited.
+func TestNoPlainCommandsAfterAWait(t *testing.T) {
+	each(t, func(w *world) {
+		c, other := w.plainly(), w.client(patient)
+		lease := w.take(other.mutex().Lock)
+		next := w.wait(c.mutex().Lock)
+		time.Sleep(time.Second)
+		w.free(lease)
+		w.free(next.within(near, "the release has called it"))
+
+		lease = w.take(other.mutex().Lock)
+		calls := w.stats.Calls.Load()
+		if _, err := c.mutex().TryLock(w.Context()); !errors.Is(err, redlatch.ErrNotAcquired) {
+			w.Fatalf("got %v, want ErrNotAcquired", err)
+		}
+		synctest.Wait()
+		if calls = w.stats.Calls.Load() - calls; calls != int64(len(w.Nodes)) {
+			w.Errorf("got %d calls, want one for each node", calls)
+		}
+		w.free(lease)
+
+		time.Sleep(300 * time.Millisecond)
+		scripts := w.stats.Scripts.Load()
+		lease = w.take(c.Mutex("another").Lock)
+		if scripts = w.stats.Scripts.Load() - scripts; scripts != 0 {
+			w.Errorf("got %d scripts for a free mutex 300 ms later, want none", scripts)
+		}
+		w.free(lease)
 	})
 }
 
