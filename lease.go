@@ -231,8 +231,8 @@ func (l *Lease) Members() []*Lease { return l.members }
 // Release gives the lock back. The lease ends at once, whatever the network does. Release
 // returns when a majority of the nodes has confirmed, and goes on with the others in the
 // background. It also works with a context that has ended; if ctx ends later, the waiting ends
-// a moment later. Without an answer it returns after 3 s, or Expiry - MinValidity if that is longer. If other goroutines of this
-// process wait for the lock, Release may hand it on to the next of them, and sends nothing.
+// a moment later, a second at most. Without an answer it returns a moment after 3 s, or Expiry - MinValidity if that is longer. If
+// other goroutines of this process wait for the lock, Release may hand it on to the next of them, and sends nothing.
 //
 // The error is [ErrLost] if the lease was lost before. If no majority has confirmed, it is the
 // [NodeError] of each failed node, joined: others then wait until a retry in the background

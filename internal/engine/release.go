@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"time"
 
 	"github.com/redlatch/redlatch/core"
 	"github.com/redlatch/redlatch/internal/failure"
@@ -73,7 +74,7 @@ func (t *Lease) removed(ctx context.Context, closing bool) error {
 		silence = cmp.Or(ctx.Err(), silence)
 	}
 	if got == open && !l.set.Calls.IsClosed() { // an answer may be on its way, or this process was too busy to read it
-		moment, cancel := context.WithTimeout(context.Background(), l.soon())
+		moment, cancel := context.WithTimeout(context.Background(), min(l.soon(), time.Second))
 		defer cancel()
 		got = h.await(h.m.Quorum(), len(h.seats), moment.Done(), nil, gone)
 	}

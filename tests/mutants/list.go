@@ -159,6 +159,8 @@ var mutants = []mutant{
 		" || h.least != 0", "", "tests/virtual/TestPlainHoldIsKeptForItsLeastTime"},
 	{"A client that had to wait asks by script next time.", "internal/engine/answer.go",
 		"if s.holds != 0 &&", "if false &&", "tests/virtual/TestNoPlainCommandsAfterAWait"},
+	{"Release gives up, however slow the nodes have been.", "internal/engine/release.go",
+		"min(l.soon(), time.Second)", "max(l.soon(), time.Second)", "tests/virtual/TestReleaseGivesUpOnSlowNodes"},
 	{"An extension that hangs is followed by another one.", "internal/engine/seat.go",
 		"h.step() // another", "// another", "tests/virtual/TestExtensionThatHangsIsNotTheLast"},
 	{"A try that gave way beside a dead node asks whether others have the lock.", "internal/engine/ask.go",

@@ -470,6 +470,29 @@ func TestReleaseWaitsForAPause(t *testing.T) {
 	})
 }
 
+// Release gives up a second after its 3 s at the latest, however slow the nodes have been.
+func TestReleaseGivesUpOnSlowNodes(t *testing.T) {
+	each(t, func(w *world) {
+		c := w.client(redlatch.Options{Expiry: 30 * time.Second})
+		for i := range w.Nodes {
+			c.Link(i).SetDelay(400*time.Millisecond, 401*time.Millisecond)
+		}
+		lease, err := c.mutex().Lock(w.Context())
+		if err != nil {
+			w.Fatal(err)
+		}
+		for _, n := range w.Nodes {
+			n.Pause()
+			defer n.Resume()
+		}
+		began := time.Now()
+		err = lease.Release(w.Context())
+		if took := time.Since(began); err == nil || took < 3*time.Second || took > 4200*time.Millisecond {
+			w.Errorf("got %v after %v, want an error after 3 to 4.2 s", err, took)
+		}
+	})
+}
+
 // The time of a lease counts from before the question, however late the answer comes.
 func TestValidityCountsFromTheQuestion(t *testing.T) {
 	each(t, func(w *world) {
