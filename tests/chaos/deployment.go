@@ -49,6 +49,12 @@ func openDeployment(ctx context.Context, kind string, image redistest.Image) (*d
 			return nil, err
 		}
 		keep(s.Servers(), s.Close)
+		// On a busy machine the sentinels would replace a primary that still answers, which loses locks. They wait to be told.
+		for _, addr := range s.Addrs() {
+			if _, err := command(ctx, addr, "SENTINEL", "SET", s.Name(), "down-after-milliseconds", 600_000, "failover-timeout", 10_000); err != nil {
+				return nil, errors.Join(err, s.Close())
+			}
+		}
 		d.addrs, d.name, d.faults = s.Addrs(), s.Name(), []fault{failover(s)}
 	case Cluster:
 		g, err := redistest.OpenCluster(ctx, cfg)
@@ -99,7 +105,7 @@ func replication(ctx context.Context, addr, field string) (string, error) {
 	return value, err
 }
 
-// failover kills the primary when its replicas have all that it has answered, and starts it again when Sentinel has chosen another one.
+// failover kills the primary when its replicas have all that it has answered, has Sentinel choose another one, and starts it again.
 func failover(s *redistest.Sentinel) fault {
 	var old *redistest.Server
 	// The replicas follow the primary, and with all set, have everything that it has.
@@ -124,6 +130,12 @@ func failover(s *redistest.Sentinel) fault {
 			if old, err = s.Primary(ctx); err != nil {
 				return err
 			}
+			for _, addr := range s.Addrs() { // a sentinel that has not seen this yet would make the new primary a replica again
+				seen, err := command(ctx, addr, "SENTINEL", "REPLICAS", s.Name())
+				if err != nil || strings.Count(fmt.Sprint(seen), "role-reported:slave") != 2 {
+					return errors.Join(err, fmt.Errorf("sentinel %s does not see two replicas", addr))
+				}
+			}
 			return replicated(ctx, false)
 		}); err != nil {
 			return err
@@ -137,8 +149,23 @@ func failover(s *redistest.Sentinel) fault {
 		if err := old.Kill(ctx); err != nil {
 			return err
 		}
-		_, err := s.Await(ctx, old)
-		return err
+		if err := until(ctx, func() error {
+			_, err := command(ctx, s.Addrs()[0], "SENTINEL", "FAILOVER", s.Name())
+			return err
+		}); err != nil {
+			return err
+		}
+		next, err := s.Await(ctx, old)
+		if err != nil {
+			return err
+		}
+		return until(ctx, func() error { // else the other replica might follow the old primary again, which could then grant
+			n, err := replication(ctx, next.Addr(), "min_slaves_good_slaves")
+			if err == nil && n == "0" {
+				err = fmt.Errorf("no replica follows %s", next.Addr())
+			}
+			return err
+		})
 	}
 	end := func(ctx context.Context) error { return old.Restart(ctx) }
 	return fault{"primary killed and failed over", 3, 0, 1000 * ms, begin, end}
