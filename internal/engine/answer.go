@@ -88,7 +88,9 @@ func (s *seat) acquired(c call, now quorum.Moment, reply script.Reply, err error
 			h.lock.Group.expectCall(s.node, s.refused)
 		}
 		r.Granted(c.began, now, got.Token)
-		h.slot = max(h.slot, got.Slot)
+		if h.lease == nil { // an earlier grant was read too late, and its slot may be another's by now
+			h.slot = got.Slot
+		}
 	default:
 		s.refused, s.holds = 0, c.began.Mono+int64(got.Left)
 		if s.node.Waiters.Live.Load() {

@@ -150,3 +150,35 @@ func TestPeer13ClientAheadTakesNoHeldPermit(t *testing.T) {
 		})
 	}
 }
+
+// A machine that has slept reads its grant when the permit has ended, and asks again. It has the slot of the new grant.
+func TestSlotOfALateGrant(t *testing.T) {
+	in(t, 1, func(w *world) {
+		other, c := w.new(), w.new()
+		first := w.take(other.semaphore(2).Acquire)
+		w.free(w.take(c.semaphore(2).Acquire)) // the node knows the scripts
+		c.Link(0).SetDelay(40*time.Millisecond, 40*time.Millisecond+1)
+		taken := make(chan *redlatch.Lease, 1)
+		go func() {
+			lease, _ := c.semaphore(2).Acquire(w.Context())
+			taken <- lease
+		}()
+		time.Sleep(41 * time.Millisecond)
+		late := texts(w.do(w.Nodes[0], "ZRANGEBYSCORE", "{m}:permits:line", "1", "1"))
+		if len(late) != 1 {
+			w.Fatalf("slot 1 is of %q, want it granted", late)
+		}
+		c.Step(time.Hour)
+		w.everywhere("ZADD", "m", "1", late[0]) // it has ended
+		second := w.take(other.semaphore(2).Acquire)
+		w.free(first)
+		lease := <-taken
+		if lease == nil {
+			w.Fatal("got no permit")
+		}
+		if lease.Slot() != 0 || second.Slot() != 1 {
+			w.Errorf("got the slots %d and %d, want 0 and 1", lease.Slot(), second.Slot())
+		}
+		w.free(lease, second)
+	})
+}
