@@ -21,6 +21,7 @@ type health struct {
 	node     *Node
 	failing  atomic.Bool           // the last answer was none
 	slow     atomic.Bool           // it has not answered as soon as usual, nor anything since
+	late     atomic.Bool           // its last answer took longer than usual
 	Retrying atomic.Bool           // a release finds out whether the node is back, the others wait
 	word     atomic.Pointer[error] // the last failure of the way to it, since the last answer
 	heard    atomic.Int64          // a quorum.Time: when it last answered
@@ -105,6 +106,7 @@ func (h *health) learn(sent quorum.Time, reply script.Reply) {
 	}
 	usual := min(rtt, 4*old+int64(time.Millisecond)) // one answer after a pause of seconds says nothing of the next
 	h.rtt.Store(old + (usual-old)/8)
+	h.late.Store(time.Duration(rtt) > h.patience())
 	if least := h.quickest.Load(); least == 0 || rtt < least {
 		h.quickest.Store(rtt)
 	} else {

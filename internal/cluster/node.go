@@ -66,11 +66,11 @@ func (n *Node) Invalid(err error) error {
 // Run makes a call and waits for the client, however long that takes: a caller that may not wait
 // calls it in another goroutine. ctx must have a deadline, the time at which the caller leaves.
 //
-// If the node has answered so far, and does not do so as soon as usual, the call is made again, and later once more: a
+// If the node has answered as soon as usual so far, and does not do so now, the call is made again, and later once more: a
 // gateway may have forgotten the connection without telling either side, and clients use another one after a call has met its
-// deadline. Otherwise the call has all of its time: the way to the node may have become longer.
+// deadline. Otherwise the call has all of its time: the way may have become longer, and a new connection takes several round trips.
 func (n *Node) Run(ctx *CallContext, c script.Call) (script.Reply, error) {
-	if n.Health.heard.Load() == 0 || n.Health.failing.Load() {
+	if n.Health.heard.Load() == 0 || n.Health.failing.Load() || n.Health.late.Load() {
 		return n.runOnce(ctx, c)
 	}
 	slow := func(err error) bool {
@@ -165,7 +165,7 @@ func recovered(err *error) {
 // IsPrompt reports whether a caller may make a call itself that must be back when ctx ends.
 func (n *Node) IsPrompt(ctx context.Context) bool {
 	deadline, limited := ctx.Deadline()
-	return n.pipeliner != nil && !n.Health.slow.Load() && !n.Health.failing.Load() &&
+	return n.pipeliner != nil && !n.Health.slow.Load() && !n.Health.late.Load() && !n.Health.failing.Load() &&
 		(!limited || time.Until(deadline) > 2*n.Health.patience())
 }
 

@@ -73,3 +73,58 @@ func TestForgottenConnections(t *testing.T) {
 		})
 	}
 }
+
+// distant is a server to which the way may become longer.
+type distant struct {
+	server
+	roundTrip time.Duration
+	cut       int // calls that ended before their answer, and took their connection with them
+}
+
+func (d *distant) Punctual() bool { return true }
+
+func (d *distant) EvalSha(ctx context.Context, _ string, _, _ []string) ([]int64, error) {
+	select {
+	case <-time.After(d.roundTrip):
+		return []int64{1}, nil
+	case <-ctx.Done():
+		d.cut++
+		return nil, ctx.Err()
+	}
+}
+
+// Once an answer has shown that the way is longer, no call is cut short: a new connection takes several round trips, which may be
+// more than a call has.
+func TestWayBecomesLonger(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		d := &distant{}
+		set, err := New([]core.Scripter{d}, Options{Expiry: 30 * time.Second, MinValidity: 27 * time.Second}, nobody{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer set.Close()
+		time.Sleep(time.Second)
+		node := set.Nodes[0]
+		call := func(roundTrip time.Duration) (cut int) {
+			t.Helper()
+			d.roundTrip, d.cut = roundTrip, 0
+			ctx := &CallContext{Context: set.Window(), Values: context.Background()}
+			if _, err := node.Run(ctx, script.New("return 1").Call([]string{"k"})); err != nil {
+				t.Fatal(err)
+			}
+			return d.cut
+		}
+		call(time.Millisecond)
+		if call(time.Second) == 0 {
+			t.Fatal("the first slow call was not cut short")
+		}
+		for i := range 30 {
+			if node.IsPrompt(t.Context()) && node.Health.patience() < time.Second || call(time.Second) != 0 {
+				t.Fatalf("call %d after the first slow answer is cut short", i+1)
+			}
+		}
+		if call(time.Millisecond); !node.IsPrompt(t.Context()) {
+			t.Error("the node answers as usual again, and callers may not make their own calls")
+		}
+	})
+}

@@ -163,6 +163,8 @@ var mutants = []mutant{
 		"min(l.soon(), time.Second)", "max(l.soon(), time.Second)", "tests/virtual/TestReleaseGivesUpOnSlowNodes"},
 	{"A grant that was read too late takes its slot with it.", "internal/engine/answer.go",
 		"h.slot = got.Slot", "h.slot = max(h.slot, got.Slot)", "tests/virtual/TestSlotOfALateGrant"},
+	{"After a late answer no call is cut short.", "internal/cluster/node.go",
+		" || n.Health.late.Load()", "", "internal/cluster/TestWayBecomesLonger"},
 	{"An extension that hangs is followed by another one.", "internal/engine/seat.go",
 		"h.step() // another", "// another", "tests/virtual/TestExtensionThatHangsIsNotTheLast"},
 	{"A try that gave way beside a dead node asks whether others have the lock.", "internal/engine/ask.go",
