@@ -488,9 +488,12 @@ func TestOtherLibrariesGetTheLock(t *testing.T) {
 					if err != nil {
 						return
 					}
-					grants.Add(1)
+					away := grants.Add(1)%50 == 0
 					time.Sleep(time.Millisecond)
 					_ = lease.Release(w.Context())
+					if away { // the other one releases with nobody in line
+						time.Sleep(3 * time.Millisecond)
+					}
 				}
 			}()
 		}
