@@ -71,8 +71,13 @@ func (p *Plan) cadence() time.Duration {
 
 // repair is how long a node lacks the hold of a live holder at most. The holder learns of it
 // by its next extension. A waiter that the node has let in meanwhile gives the place back.
+// Without push that takes two polls: one to come for the place, and one to find that it has no majority.
 func (p *Plan) repair() time.Duration {
-	return p.cadence() + 250*time.Millisecond + 18*p.trip()
+	waiter := 250 * time.Millisecond
+	if p.NoPush || p.Mute {
+		waiter *= 2
+	}
+	return p.cadence() + waiter + 18*p.trip()
 }
 
 // longest is how long a lock may be held in the calm. If holds vanish, some locks are held until
