@@ -68,7 +68,7 @@ if rank >= 0 and left >= 0 and left < 300 then
 elseif rank > 1 then
   left = -1
 end
-if rank >= 0 or first() then return {0, now, left, rank, joined, 1099511627776} end
+if (rank ~= 0 or place ~= '-1') and first() then return {0, now, left, rank, joined, 1099511627776} end -- unless it goes first
 local by, who = 0, holder or kind ~= 'm' and call('ZRANGE', K, 0, 0)[1] or ''
 for i = 1, math.min(#who, 40) do by = (by * 31 + string.byte(who, i)) % 1099511627776 end
 return {0, now, left, rank, joined, by}
