@@ -44,7 +44,13 @@ const (
 // batchers has a batcher for each server that a node has had: it may be a cluster.
 type batchers struct {
 	mu sync.Mutex
-	of map[string]*batcher // by route
+	of map[way]*batcher
+}
+
+// A way is what calls have in common that may go together.
+type way struct {
+	route string
+	keeps bool
 }
 
 // A batcher sends the calls to one server.
@@ -63,9 +69,10 @@ type request struct {
 }
 
 // RunPromptly is [Node.Run] in the caller's goroutine: it comes back soon, perhaps with [ErrSlow],
-// or with [ErrLeft] when leave is closed before the call was sent.
-func (n *Node) RunPromptly(values context.Context, leave <-chan struct{}, c script.Call) (script.Reply, error) {
-	all, route, r := &n.batchers, n.pipeliner.Route(c.Key), &request{Call: c}
+// or with [ErrLeft] when leave is closed before the call was sent. Calls that keep what is held
+// go together only with each other, and have the window.
+func (n *Node) RunPromptly(values context.Context, leave <-chan struct{}, c script.Call, keeps bool) (script.Reply, error) {
+	all, route, r := &n.batchers, way{n.pipeliner.Route(c.Key), keeps}, &request{Call: c}
 	all.mu.Lock()
 	b := all.of[route]
 	if b == nil {
@@ -90,8 +97,8 @@ func (n *Node) RunPromptly(values context.Context, leave <-chan struct{}, c scri
 		}
 	}
 	if r.makes != nil {
-		n.runAll(values, r.makes)
-		all.landed(b, r.err == ErrSlow)
+		n.runAll(values, r.makes, keeps)
+		all.landed(b, r.err == ErrSlow || keeps && n.set.TimedOut(r.err))
 		for _, other := range r.makes[1:] {
 			close(other.turn)
 		}
@@ -129,12 +136,15 @@ func (all *batchers) landed(b *batcher, late bool) {
 	b.writes--
 }
 
-// runAll makes the calls to one server as one pipeline, which ends soon. The context is a new one, since a
+// runAll makes the calls to one server as one pipeline, which ends soon unless they keep what is held. The context is a new one, since a
 // client may read it after the call has returned. If the server does not know their script, the first call is sent alone, with the
 // source, and the others go together again.
-func (n *Node) runAll(values context.Context, requests []*request) {
+func (n *Node) runAll(values context.Context, requests []*request, keeps bool) {
 	patience := n.Health.patience()
-	ctx := &CallContext{Context: n.prompt.after(patience, patience/4), Values: values, early: true}
+	ctx := &CallContext{Context: n.prompt.after(patience, patience/4), Values: values, early: !keeps}
+	if keeps {
+		ctx.Context = n.set.Window()
+	}
 	for len(requests) > 0 {
 		commands := slices.Grow(requests[0].Commands, 4*(len(requests)-1))
 		for _, r := range requests[1:] {

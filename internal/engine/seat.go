@@ -39,6 +39,7 @@ type call struct {
 	began  quorum.Moment
 	values context.Context // of the holder at that time
 	value  string          // that plain commands write, or a release deletes; empty: there is none
+	anew   bool            // the waiter's last call has timed out, so this one needs a new connection
 }
 
 // begin counts a call that begins now.
@@ -52,6 +53,7 @@ func (s *seat) begin(verb quorum.Verb, now quorum.Moment) call {
 			h.asked, h.fence = now, l.set.Proposal(now.Mono)
 		}
 		c.Call = h.Acquire(h.fence, max(h.serves, 1), l.set.Opt.RestartGuard, s.stands())
+		c.anew = h.m.Waits && s.err != nil && l.set.TimedOut(s.err)
 	case verb == quorum.Extend:
 		c.Call = h.Extend(h.m.Token)
 		if l.Shared && l.set.Opt.RestartGuard == 0 {
@@ -184,6 +186,9 @@ func (s *seat) run(c call) (script.Reply, error) {
 		return reply, err
 	}
 	ctx.Context = l.set.Window()
+	if c.anew {
+		ctx.Context = l.set.Silence() // if the answer is too late, the connection is there for the next call
+	}
 	if c.verb != quorum.Extend { // which creates nothing
 		ctx.Strays = &s.strays
 	}

@@ -1,0 +1,169 @@
+package virtual_test
+
+import (
+	"context"
+	"fmt"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/redlatch/redlatch"
+	"github.com/redlatch/redlatch/core"
+	"github.com/redlatch/redlatch/tests/sim"
+)
+
+// pooled is a client with a pool, as real ones are: a call that meets its deadline costs its connection, and a new one takes three
+// round trips.
+type pooled struct {
+	link      *sim.Link
+	roundTrip atomic.Int64
+	idle      chan struct{}
+	dialled   atomic.Int64
+}
+
+// pooled returns a client of the only node, with a connection that works.
+func (w *world) pooled(opts redlatch.Options) (*client, *pooled) {
+	p := &pooled{idle: make(chan struct{}, 100)}
+	return w.beside(opts, func(link *sim.Link) core.Scripter { p.link = link; return p }), p
+}
+
+// move makes the way to the node so long.
+func (p *pooled) move(roundTrip time.Duration) {
+	p.roundTrip.Store(int64(roundTrip))
+	p.link.SetDelay(roundTrip/2, roundTrip/2+time.Millisecond)
+	p.dialled.Store(0)
+}
+
+func (p *pooled) EvalSha(context.Context, string, []string, []string) ([]int64, error) {
+	return nil, core.ErrNoScript
+}
+
+func (p *pooled) Eval(ctx context.Context, source string, keys, args []string) ([]int64, error) {
+	select {
+	case <-p.idle:
+	default:
+		p.dialled.Add(1)
+		select {
+		case <-time.After(3 * time.Duration(p.roundTrip.Load())):
+		case <-ctx.Done():
+			return nil, ctx.Err()
+		}
+	}
+	reply, err := p.link.Eval(ctx, source, keys, args)
+	if err == nil {
+		p.idle <- struct{}{}
+	}
+	return reply, err
+}
+
+// The way to the node becomes so long that a call has time for its answer, but not for a new connection. A lease keeps the one it has.
+func TestLeaseKeepsItsConnection(t *testing.T) {
+	in(t, 1, func(w *world) {
+		c, pool := w.pooled(redlatch.Options{Expiry: 5 * time.Second})
+		lease := w.take(c.mutex().Lock)
+		pool.move(300 * time.Millisecond)
+		time.Sleep(time.Minute)
+		if w.held(lease, "the node answers in time"); pool.dialled.Load() != 0 {
+			w.Errorf("%d new connections, want none", pool.dialled.Load())
+		}
+		pool.move(0)
+		w.free(lease)
+	})
+}
+
+// The same for extensions that go together: none is sent twice.
+func TestExtensionsTogetherHaveTheWindow(t *testing.T) {
+	in(t, 1, func(w *world) {
+		var pipes *timed
+		c := w.beside(redlatch.Options{Expiry: 5 * time.Second}, func(link *sim.Link) core.Scripter {
+			pipes = &timed{Link: link}
+			return pipes
+		})
+		var leases []*redlatch.Lease
+		for i := range 50 {
+			leases = append(leases, w.take(c.Mutex(fmt.Sprint("m", i)).Lock))
+		}
+		time.Sleep(3 * time.Second) // the node learns the script
+		pipes.SetDelay(150*time.Millisecond, 151*time.Millisecond)
+		pipes.together.Store(0)
+		time.Sleep(time.Minute)
+		if together, cut := pipes.together.Load(), pipes.cut.Load(); together == 0 || cut != 0 {
+			w.Errorf("%d pipelines had several extensions and %d were cut short, want some and none", together, cut)
+		}
+		pipes.SetDelay(40*time.Microsecond, 50*time.Microsecond)
+		w.free(leases...)
+	})
+}
+
+// timed counts the pipelines of several commands, and those that met their deadline.
+type timed struct {
+	*sim.Link
+	together, cut atomic.Int64
+}
+
+func (t *timed) Pipeline(ctx context.Context, commands [][]string) ([]any, error) {
+	replies, err := t.Link.Pipeline(ctx, commands)
+	if len(commands) > 1 {
+		t.together.Add(1)
+	}
+	if err != nil {
+		t.cut.Add(1)
+	}
+	return replies, err
+}
+
+// A waiter loses its connection in that case, and takes the time for a new one.
+func TestWaiterGetsANewConnection(t *testing.T) {
+	in(t, 1, func(w *world) {
+		c, pool := w.pooled(redlatch.Options{Expiry: 5 * time.Second})
+		first := w.take(w.new().mutex().Lock)
+		next := w.wait(c.mutex().Lock)
+		time.Sleep(time.Second)
+		pool.move(300 * time.Millisecond)
+		time.Sleep(3 * time.Second)
+		w.free(first)
+		lease := next.within(5*time.Second, "the lock is free, and the node answers in time")
+		if pool.dialled.Load() == 0 {
+			w.Error("no connection was lost")
+		}
+		pool.move(0)
+		w.free(lease)
+	})
+}
+
+// Three clients try at once, and each gets the node that is near it. Their releases are late, as over new connections. The one
+// that goes first waits for them: a job that all skip is not done.
+func TestTriesWithLateReleases(t *testing.T) {
+	in(t, 3, func(w *world) {
+		var tries []*redlatch.Mutex
+		slow := &late{verb: "release", node: -1, by: 500 * time.Millisecond}
+		for near := range w.Nodes {
+			c := w.client(redlatch.Options{}, slow.tap)
+			for i := range w.Nodes {
+				if i != near {
+					c.Link(i).SetDelay(10*time.Millisecond, 11*time.Millisecond)
+				}
+			}
+			tries = append(tries, c.mutex())
+		}
+		slow.left.Store(100)
+		leases := make(chan *redlatch.Lease)
+		for _, m := range tries {
+			go func() {
+				lease, _ := m.TryLock(w.Context())
+				leases <- lease
+			}()
+		}
+		var won []*redlatch.Lease
+		for range tries {
+			if lease := <-leases; lease != nil {
+				won = append(won, lease)
+			}
+		}
+		if releases := 100 - slow.left.Swap(0); len(won) != 1 || releases < 2 {
+			w.Errorf("%d have the lock and %d releases were late, want 1 and at least 2", len(won), releases)
+		}
+		time.Sleep(time.Second)
+		w.free(won...)
+	})
+}
