@@ -13,7 +13,7 @@ import (
 )
 
 // A call costs less than half if its caller makes it, since no other goroutine has to be woken.
-// So if the client keeps deadlines ([core.Pipeliner]), a caller makes its call itself, and gives it as long
+// So if the client routine deadlines ([core.Pipeliner]), a caller makes its call itself, and gives it as long
 // as answers usually take. A node that has not answered by then counts as slow until it answers
 // anything. The call is made once more, in a goroutine of its own and with all the time that it has:
 // every script may run twice.
@@ -49,8 +49,8 @@ type batchers struct {
 
 // A way is what calls have in common that may go together.
 type way struct {
-	route string
-	keeps bool
+	route   string
+	routine bool
 }
 
 // A batcher sends the calls to one server.
@@ -69,10 +69,10 @@ type request struct {
 }
 
 // RunPromptly is [Node.Run] in the caller's goroutine: it comes back soon, perhaps with [ErrSlow],
-// or with [ErrLeft] when leave is closed before the call was sent. Calls that keep what is held
+// or with [ErrLeft] when leave is closed before the call was sent. Routine calls
 // go together only with each other, and have the window.
-func (n *Node) RunPromptly(values context.Context, leave <-chan struct{}, c script.Call, keeps bool) (script.Reply, error) {
-	all, route, r := &n.batchers, way{n.pipeliner.Route(c.Key), keeps}, &request{Call: c}
+func (n *Node) RunPromptly(values context.Context, leave <-chan struct{}, c script.Call, routine bool) (script.Reply, error) {
+	all, route, r := &n.batchers, way{n.pipeliner.Route(c.Key), routine}, &request{Call: c}
 	all.mu.Lock()
 	b := all.of[route]
 	if b == nil {
@@ -97,8 +97,8 @@ func (n *Node) RunPromptly(values context.Context, leave <-chan struct{}, c scri
 		}
 	}
 	if r.makes != nil {
-		n.runAll(values, r.makes, keeps)
-		all.landed(b, r.err == ErrSlow || keeps && n.set.TimedOut(r.err))
+		n.runAll(values, r.makes, routine)
+		all.landed(b, r.err == ErrSlow || routine && n.set.TimedOut(r.err))
 		for _, other := range r.makes[1:] {
 			close(other.turn)
 		}
@@ -136,13 +136,13 @@ func (all *batchers) landed(b *batcher, late bool) {
 	b.writes--
 }
 
-// runAll makes the calls to one server as one pipeline, which ends soon unless they keep what is held. The context is a new one, since a
+// runAll makes the calls to one server as one pipeline, which ends soon unless they are routine. The context is a new one, since a
 // client may read it after the call has returned. If the server does not know their script, the first call is sent alone, with the
 // source, and the others go together again.
-func (n *Node) runAll(values context.Context, requests []*request, keeps bool) {
+func (n *Node) runAll(values context.Context, requests []*request, routine bool) {
 	patience := n.Health.patience()
-	ctx := &CallContext{Context: n.prompt.after(patience, patience/4), Values: values, early: !keeps}
-	if keeps {
+	ctx := &CallContext{Context: n.prompt.after(patience, patience/4), Values: values, early: !routine}
+	if routine {
 		ctx.Context = n.set.Window()
 	}
 	for len(requests) > 0 {

@@ -57,7 +57,8 @@ type CallContext struct {
 	Values          context.Context // of which it has the values
 	Left            *atomic.Bool    // nobody waits for the call any more; nil: until its end somebody may
 	Strays          *atomic.Bool    // is set if the call is made once more, while the first one may still arrive; nil: nobody asks
-	Keeps           bool            // it keeps what is held, so it is never cut short, and is sent however many calls have been abandoned
+	Keeps           bool            // it keeps what is held, so it is sent however many calls have been abandoned
+	Routine         bool            // no caller waits for it, so it is never cut short
 	early           bool            // it ends when an answer has usually come
 }
 

@@ -69,7 +69,7 @@ func (n *Node) Invalid(err error) error {
 // If the node has answered as soon as usual so far, and does not do so now, the call is made again, and later once more: a
 // gateway may have forgotten the connection without telling either side, and clients use another one after a call has met its
 // deadline. Otherwise the call has all of its time: the way may have become longer, and a new connection takes several round trips.
-// So has an extension always: a lease has time to try again.
+// So has a routine extension always: a lease has time to try again.
 func (n *Node) Run(ctx *CallContext, c script.Call) (script.Reply, error) {
 	if n.Health.heard.Load() == 0 || n.Health.failing.Load() || n.Health.late.Load() {
 		return n.runOnce(ctx, c)
@@ -81,7 +81,7 @@ func (n *Node) Run(ctx *CallContext, c script.Call) (script.Reply, error) {
 		return err == ErrSlow
 	}
 	if n.IsPrompt(ctx) { // it may go together with others
-		if reply, err := n.RunPromptly(ctx.Values, nil, c, ctx.Keeps); !slow(err) {
+		if reply, err := n.RunPromptly(ctx.Values, nil, c, ctx.Routine); !slow(err) {
 			return reply, err
 		}
 	}
@@ -89,7 +89,7 @@ func (n *Node) Run(ctx *CallContext, c script.Call) (script.Reply, error) {
 	if n.Health.slow.Load() {
 		wait *= 4 // a call has found that out already
 	}
-	for deadline, _ := ctx.Deadline(); !ctx.Keeps && time.Until(deadline) >= 2*wait; wait *= 4 {
+	for deadline, _ := ctx.Deadline(); !ctx.Routine && time.Until(deadline) >= 2*wait; wait *= 4 {
 		early := *ctx
 		early.Context, early.early = n.prompt.after(wait, wait/4), true
 		if reply, err := n.runEarly(&early, c); !slow(err) {

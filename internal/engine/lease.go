@@ -24,6 +24,8 @@ type Lease struct {
 	began quorum.Time // when the observer was told of it; 0: it was not
 	ended quorum.Time // when it was handed on; 0: it was not
 	ask   func()      // nil: the holder does not want to know whether somebody asks for the lock
+
+	confirms int // calls of Confirm that wait
 }
 
 // serving is what a hold that is held has for its callers.
@@ -138,6 +140,8 @@ func (t *Lease) Confirm(ctx context.Context) error {
 		return h.err
 	}
 	began, late := l.set.Now(), l.set.Silence()
+	t.confirms++
+	defer func() { t.confirms-- }()
 	h.m.Hurry(began)
 	h.step()
 	got := h.await(h.m.Quorum(), len(h.seats), late.Done(), ctx.Done(), func(i int) (bool, bool) {

@@ -35,11 +35,12 @@ type seat struct {
 // A call is what a seat sends.
 type call struct {
 	script.Call
-	verb   quorum.Verb
-	began  quorum.Moment
-	values context.Context // of the holder at that time
-	value  string          // that plain commands write, or a release deletes; empty: there is none
-	anew   bool            // the waiter's last call has timed out, so this one needs a new connection
+	verb    quorum.Verb
+	began   quorum.Moment
+	values  context.Context // of the holder at that time
+	value   string          // that plain commands write, or a release deletes; empty: there is none
+	anew    bool            // the waiter's last call has timed out, so this one needs a new connection
+	routine bool            // an extension for which no caller waits
 }
 
 // begin counts a call that begins now.
@@ -55,7 +56,7 @@ func (s *seat) begin(verb quorum.Verb, now quorum.Moment) call {
 		c.Call = h.Acquire(h.fence, max(h.serves, 1), l.set.Opt.RestartGuard, s.stands())
 		c.anew = h.m.Waits && s.err != nil && l.set.TimedOut(s.err)
 	case verb == quorum.Extend:
-		c.Call = h.Extend(h.m.Token)
+		c.Call, c.routine = h.Extend(h.m.Token), h.lease != nil && h.lease.confirms == 0
 		if l.Shared && l.set.Opt.RestartGuard == 0 {
 			c.Call = c.WithoutLine()
 		}
@@ -173,7 +174,7 @@ func growStack() byte {
 // run makes a call, without the mutex.
 func (s *seat) run(c call) (script.Reply, error) {
 	h, l, n := s.h, s.h.lock, s.node
-	ctx := &cluster.CallContext{Values: c.values, Left: &h.left, Keeps: c.verb == quorum.Extend}
+	ctx := &cluster.CallContext{Values: c.values, Left: &h.left, Keeps: c.verb == quorum.Extend, Routine: c.routine}
 	if c.verb == quorum.Release {
 		ctx.Context = l.set.Silence() // its answer is worth as much when it comes late
 		if c.value != "" && n.Drop(c.Key, c.value, func(c script.Call) (script.Reply, error) { return n.Run(ctx, c) }) {

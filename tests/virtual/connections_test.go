@@ -95,7 +95,7 @@ func TestExtensionsTogetherHaveTheWindow(t *testing.T) {
 	})
 }
 
-// timed counts the pipelines of several commands, and those that met their deadline.
+// timed counts the pipelines of several commands, and the pipelines that met their deadline.
 type timed struct {
 	*sim.Link
 	together, cut atomic.Int64
