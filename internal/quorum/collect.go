@@ -30,8 +30,9 @@ func (h *Hold) collect(now Moment) Time {
 	grants, refuses, fails, silent := h.Count(Grants), h.Count(Refuses)+h.Count(Apart), h.Count(Fails), h.Count(Silent)
 	h.answered = h.answered || grants+refuses >= h.Quorum()
 	patience := h.Window
-	if refuses > 0 && !h.Waits && (silent+fails > 0 || !h.GoesFirst()) {
-		patience = min(patience, h.Soon()) // others have it, most likely; but not if all have answered, and none names a majority
+	several := silent+fails == 0 && refuses >= h.Quorum() && h.GoesFirst() // share a majority, and will give it back
+	if refuses > 0 && !h.Waits && !several {
+		patience = min(patience, h.Soon()) // others have it, most likely
 	}
 	over := now.Mono - h.began.Mono - patience
 	if grants == 0 {

@@ -30,7 +30,6 @@ func (w *world) pooled(opts redlatch.Options) (*client, *pooled) {
 // move makes the way to the node so long.
 func (p *pooled) move(roundTrip time.Duration) {
 	p.roundTrip.Store(int64(roundTrip))
-	p.link.SetDelay(roundTrip/2, roundTrip/2+time.Millisecond)
 	p.dialled.Store(0)
 }
 
@@ -39,21 +38,31 @@ func (p *pooled) EvalSha(context.Context, string, []string, []string) ([]int64, 
 }
 
 func (p *pooled) Eval(ctx context.Context, source string, keys, args []string) ([]int64, error) {
+	trips := int64(1)
 	select {
 	case <-p.idle:
 	default:
 		p.dialled.Add(1)
-		select {
-		case <-time.After(3 * time.Duration(p.roundTrip.Load())):
-		case <-ctx.Done():
-			return nil, ctx.Err()
-		}
+		trips += 3
+	}
+	if err := travel(ctx, trips*p.roundTrip.Load()); err != nil {
+		return nil, err
 	}
 	reply, err := p.link.Eval(ctx, source, keys, args)
 	if err == nil {
 		p.idle <- struct{}{}
 	}
 	return reply, err
+}
+
+// travel takes so many ns, unless ctx ends before.
+func travel(ctx context.Context, ns int64) error {
+	select {
+	case <-time.After(time.Duration(ns)):
+		return nil
+	case <-ctx.Done():
+		return ctx.Err()
+	}
 }
 
 // The way to the node becomes so long that a call has time for its answer, but not for a new connection. A lease keeps the one it has.
@@ -84,13 +93,13 @@ func TestExtensionsTogetherHaveTheWindow(t *testing.T) {
 			leases = append(leases, w.take(c.Mutex(fmt.Sprint("m", i)).Lock))
 		}
 		time.Sleep(3 * time.Second) // the node learns the script
-		pipes.SetDelay(150*time.Millisecond, 151*time.Millisecond)
+		pipes.roundTrip.Store(int64(300 * time.Millisecond))
 		pipes.together.Store(0)
 		time.Sleep(time.Minute)
 		if together, cut := pipes.together.Load(), pipes.cut.Load(); together == 0 || cut != 0 {
 			w.Errorf("%d pipelines had several extensions and %d were cut short, want some and none", together, cut)
 		}
-		pipes.SetDelay(40*time.Microsecond, 50*time.Microsecond)
+		pipes.roundTrip.Store(0)
 		w.free(leases...)
 	})
 }
@@ -98,18 +107,18 @@ func TestExtensionsTogetherHaveTheWindow(t *testing.T) {
 // timed counts the pipelines of several commands, and the pipelines that met their deadline.
 type timed struct {
 	*sim.Link
-	together, cut atomic.Int64
+	roundTrip, together, cut atomic.Int64
 }
 
 func (t *timed) Pipeline(ctx context.Context, commands [][]string) ([]any, error) {
-	replies, err := t.Link.Pipeline(ctx, commands)
 	if len(commands) > 1 {
 		t.together.Add(1)
 	}
-	if err != nil {
+	if err := travel(ctx, t.roundTrip.Load()); err != nil {
 		t.cut.Add(1)
+		return nil, err
 	}
-	return replies, err
+	return t.Link.Pipeline(ctx, commands)
 }
 
 // A waiter loses its connection in that case, and takes the time for a new one.
