@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/redlatch/redlatch/core"
+	"github.com/redlatch/redlatch/internal/cluster"
 	"github.com/redlatch/redlatch/internal/failure"
 	"github.com/redlatch/redlatch/internal/quorum"
 	"github.com/redlatch/redlatch/observe"
@@ -61,14 +62,16 @@ func (h *hold) release(ctx context.Context, cause error, why observe.Reason) err
 	h.left.Store(false)
 	defer h.left.Store(true)
 	h.proceed(context.Background())
-	return t.removed(ctx, why == observe.Closed)
+	return t.removed(ctx, now.Mono, why == observe.Closed)
 }
 
 // removed waits until a majority has nothing of the hold any more. It gives up mu meanwhile.
-func (t *Lease) removed(ctx context.Context, closing bool) error {
+func (t *Lease) removed(ctx context.Context, began quorum.Time, closing bool) error {
 	h, l := t.of, t.of.lock
 	gone := func(i int) (bool, bool) { return !h.m.On[i].Stands(), h.m.On[i].Tries() > 1 }
-	got := h.await(h.m.Quorum(), len(h.seats), l.set.Silence().Done(), ctx.Done(), gone)
+	late, stop := context.WithTimeout(l.set.Silence(), max(l.set.Opt.Window(), cluster.SilentAfter)-l.set.Since(began))
+	defer stop()
+	got := h.await(h.m.Quorum(), len(h.seats), late.Done(), ctx.Done(), gone)
 	silence := l.set.ErrNoAnswer
 	if !closing {
 		silence = cmp.Or(ctx.Err(), silence)

@@ -175,6 +175,8 @@ var mutants = []mutant{
 		" && !several", "", "tests/virtual/TestTriesWithLateReleases"},
 	{"The first of several tries does not take its own ticket for another's.", "internal/script/lua/acquire.lua",
 		"(rank ~= 0 or place ~= '-1') and ", "", "tests/virtual/TestTriesWithLateReleases"},
+	{"The time of Release counts from its beginning.", "internal/engine/release.go",
+		"-l.set.Since(began))", ")", "tests/virtual/TestReleaseCountsItsOwnCalls"},
 	{"An extension that hangs is followed by another one.", "internal/engine/seat.go",
 		"h.step() // another", "// another", "tests/virtual/TestExtensionThatHangsIsNotTheLast"},
 	{"A try that gave way beside a dead node asks whether others have the lock.", "internal/engine/ask.go",

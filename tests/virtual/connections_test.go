@@ -176,3 +176,23 @@ func TestTriesWithLateReleases(t *testing.T) {
 		w.free(won...)
 	})
 }
+
+// The 3 s of Release count from its beginning, also where it first makes calls itself to a node that is far away.
+func TestReleaseCountsItsOwnCalls(t *testing.T) {
+	in(t, 1, func(w *world) {
+		pipes := &timed{}
+		c := w.beside(redlatch.Options{}, func(link *sim.Link) core.Scripter { pipes.Link = link; return pipes })
+		pipes.roundTrip.Store(int64(90 * time.Millisecond))
+		for range 100 {
+			w.free(w.take(c.mutex().Lock))
+		}
+		lease := w.take(c.mutex().Lock)
+		w.Nodes[0].Pause()
+		defer w.Nodes[0].Resume()
+		began := time.Now()
+		err := lease.Release(w.Context())
+		if took := time.Since(began); err == nil || took < 3*time.Second || took > 3600*time.Millisecond {
+			w.Errorf("got %v after %v, want an error after 3 to 3.6 s", err, took)
+		}
+	})
+}
