@@ -172,7 +172,7 @@ var mutants = []mutant{
 	{"A waiter has time for a new connection.", "internal/engine/seat.go",
 		"if c.anew {", "if false {", "tests/virtual/TestWaiterGetsANewConnection"},
 	{"The first of several tries waits for the others' releases.", "internal/quorum/collect.go",
-		" && !several", "", "tests/virtual/TestTriesWithLateReleases"},
+		"several := silent", "several := false && silent", "tests/virtual/TestTriesWithLateReleases"},
 	{"The first of several tries does not take its own ticket for another's.", "internal/script/lua/acquire.lua",
 		"(rank ~= 0 or place ~= '-1') and ", "", "tests/virtual/TestTriesWithLateReleases"},
 	{"The time of Release counts from its beginning.", "internal/engine/release.go",

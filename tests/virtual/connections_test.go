@@ -177,7 +177,7 @@ func TestTriesWithLateReleases(t *testing.T) {
 	})
 }
 
-// The 3 s of Release count from its beginning, also where it first makes calls itself to a node that is far away.
+// The 3 s of Release count from its beginning, even if it first makes its own calls to a far node.
 func TestReleaseCountsItsOwnCalls(t *testing.T) {
 	in(t, 1, func(w *world) {
 		pipes := &timed{}
