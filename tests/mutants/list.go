@@ -155,7 +155,7 @@ var mutants = []mutant{
 		" && h.serves <= 1", "", "tests/virtual/TestHotLockIsNotGrantedByMessage"},
 	{"A hold that was extended is given back by script.", "internal/engine/seat.go",
 		"s.alone, s.calls = \"\", s.calls+1", "s.calls++", "tests/virtual/TestPlainHoldThatWasExtended"},
-	{"So is one that has to be kept.", "internal/engine/quick.go",
+	{"So is a hold that has to be kept.", "internal/engine/quick.go",
 		" || h.least != 0", "", "tests/virtual/TestPlainHoldIsKeptForItsLeastTime"},
 	{"A client that had to wait asks by script next time.", "internal/engine/answer.go",
 		"if s.holds != 0 &&", "if false &&", "tests/virtual/TestNoPlainCommandsAfterAWait"},
