@@ -13,7 +13,7 @@ import (
 )
 
 // A call costs less than half if its caller makes it, since no other goroutine has to be woken.
-// So if the client routine deadlines ([core.Pipeliner]), a caller makes its call itself, and gives it as long
+// So if the client keeps deadlines ([core.Pipeliner]), a caller makes its call itself, and gives it as long
 // as answers usually take. A node that has not answered by then counts as slow until it answers
 // anything. The call is made once more, in a goroutine of its own and with all the time that it has:
 // every script may run twice.
