@@ -83,17 +83,22 @@ func (h *Hold) collect(now Moment) Time {
 // goes first, or whoever has a majority. Each sees the highest, so that one stays, and has the lock when the others have left.
 func (h *Hold) outranked() bool {
 	for i := range h.On {
-		by, same := h.On[i].by, 0
-		for j := range h.On {
-			if r := &h.On[j]; r.vote == Refuses && r.by == by {
-				same++
-			}
-		}
-		if h.On[i].vote == Refuses && (by > h.Self || same >= h.Quorum()) {
+		if r := &h.On[i]; r.vote == Refuses && (r.by > h.Self || h.heldBy(r.by)) {
 			return true
 		}
 	}
 	return false
+}
+
+// heldBy reports whether a majority refuses and names that holder.
+func (h *Hold) heldBy(by int64) bool {
+	same := 0
+	for i := range h.On {
+		if r := &h.On[i]; r.vote == Refuses && r.by == by {
+			same++
+		}
+	}
+	return same >= h.Quorum()
 }
 
 // hold makes it held.
@@ -184,7 +189,7 @@ const maxRounds = 2
 
 // yield ends a hold that has some nodes and gets no majority, so that the first in line has them.
 func (h *Hold) yield(now Moment) Time {
-	behind, first := false, Never // the earliest question that was granted
+	behind, held, first := false, false, Never // the earliest question that was granted
 	for i := range h.On {
 		if r := &h.On[i]; r.vote == Grants {
 			first = min(first, r.asked)
@@ -194,14 +199,14 @@ func (h *Hold) yield(now Moment) Time {
 		h.part, h.yields = now.Mono, now.Mono+now.Mono-first+2*h.Moment()+h.Around(h.Moment()<<min(h.rounds, 4))
 	}
 	for i := range h.On {
-		if r := &h.On[i]; r.vote == Refuses && r.calls == 0 && r.asked >= first && r.place > 0 {
-			behind = true
-		}
+		r := &h.On[i]
+		behind = behind || r.vote == Refuses && r.calls == 0 && r.asked >= first && r.place > 0
+		held = held || r.by != 0 && h.heldBy(r.by)
 	}
 	// After a clock was set the lines may disagree. Then chance decides which waiter yields first; and if that does not help, each
-	// goes to the end of all lines, which agree on that.
+	// goes to the end of all lines, which agree on that. Beside a holder, a grant says nothing about the lines: that node lacks the hold.
 	if behind && h.rounds == 0 || now.Mono >= h.yields {
-		h.ToTheEnd = behind && h.rounds >= maxRounds<<min(h.spare(), 1)
+		h.ToTheEnd = behind && !held && h.rounds >= maxRounds<<min(h.spare(), 1)
 		h.End(Yields, now)
 		return Never
 	}

@@ -129,6 +129,30 @@ func TestNodesAreLeftAloneForAHolderOnly(t *testing.T) {
 	}
 }
 
+// A waiter is given one of three nodes again and again, and stands behind others on the rest. If these name different holders, the
+// lines disagree, and it goes to their end. If they name the same, its own node only lacks the hold.
+func TestWhoGoesToTheEnd(t *testing.T) {
+	for holders, want := range map[[2]int64]bool{{7, 8}: true, {0, 0}: true, {7, 7}: false} {
+		h, now, went := waiter(800*ms), quorum.Time(1000), false
+		for range 8 {
+			for i := range 3 {
+				h.On[i].Sent(quorum.Acquire, at(now))
+			}
+			h.On[0].Granted(at(now), at(now+1), 100)
+			h.On[1].Refused(at(now+1), 1, holders[0], -1)
+			h.On[2].Refused(at(now+1), 1, holders[1], -1)
+			for h.Phase == quorum.Trying {
+				now++
+				h.Check(at(now))
+			}
+			went, h = went || h.ToTheEnd, h.Successor(at(now))
+		}
+		if went != want {
+			t.Errorf("holders %v: it has gone to the end: %v, want %v", holders, went, want)
+		}
+	}
+}
+
 // A waiter has one of three nodes, for which others may wait. It asks the other two on, though it would sleep if it had none.
 func TestWaiterWithANodeAsksOn(t *testing.T) {
 	h := waiter(800 * ms)

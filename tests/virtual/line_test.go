@@ -527,3 +527,39 @@ func TestPlaceIsNotTheClientsClock(t *testing.T) {
 		w.free(late.within(near, "it is next"))
 	})
 }
+
+// A node that has lost the hold lets one waiter after the other in, until the holder has put it back. The lines agree all the while, and
+// nobody loses a place.
+func TestOrderBesideANodeThatLacksTheHold(t *testing.T) {
+	for _, k := range []kind{mutex, writer, reader} {
+		for _, nodes := range []int{3, 5} {
+			t.Run(fmt.Sprint(k.name, " on ", nodes), func(t *testing.T) {
+				in(t, nodes, func(w *world) {
+					lease := w.take(k.lock(w.new()).Lock)
+					holder := w.holders(k, w.Nodes[0])
+					var line []*waiter
+					for range 5 {
+						line = append(line, w.wait(k.next(w.new()).Lock))
+					}
+					var releases atomic.Int64
+					line = append(line, w.wait(k.next(w.client(redlatch.Options{}, counting("release", &releases))).Lock))
+					for _, n := range w.Nodes {
+						w.do(n, "DEL", k.hold)
+						time.Sleep(expiry)
+						if got := w.holders(k, n); !slices.Equal(got, holder) {
+							w.Fatalf("node %d has %q, want %q back", n.Index, got, holder)
+						}
+					}
+					if releases.Load() == 0 {
+						w.Error("the last waiter was never let in")
+					}
+					for i, wt := range line {
+						w.free(lease)
+						lease = wt.within(time.Second, fmt.Sprint("waiter ", i, " is next"))
+					}
+					w.free(lease)
+				})
+			})
+		}
+	}
+}

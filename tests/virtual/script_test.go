@@ -103,6 +103,28 @@ func TestNobodyOvertakesInAGap(t *testing.T) {
 	})
 }
 
+// Each waiter is told who holds the lock, wherever it stands in line.
+func TestRefusalNamesTheHolder(t *testing.T) {
+	eachKind(t, func(w *world, k kind) {
+		if k.name == "reader" { // it would be let in
+			k = writer
+		}
+		a := w.user(k, "a")
+		a.run(a.Acquire(0, 1, 0, script.Ticket{}))
+		for place, id := range []string{"b", "c"} {
+			u := w.user(k, id)
+			reply, err := u.Acquire(0, 1, 0, script.Ticket{Name: u.Ticket(claim, 0, "")}).Run(w.Context(), u.node, func() {})
+			if err != nil {
+				w.Fatal(err)
+			}
+			if got, _ := reply.Acquired(); got.Place != place || got.By != a.Number() {
+				w.Errorf("got place %d and holder %d, want %d and %d", got.Place, got.By, place, a.Number())
+			}
+		}
+		w.do(w.Nodes[0], "DEL", k.hold, k.line)
+	})
+}
+
 // Another library has the only permit, so the line is one ticket and nothing else. The waiter is called and dead: its slot does not
 // stay for ever.
 func TestLineOfOneTicketKeepsItsTimeToLive(t *testing.T) {

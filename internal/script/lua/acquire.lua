@@ -7,7 +7,7 @@
 -- waited     us
 -- Reply granted  1, TIME, token (the last of the run), slot (-1: none)
 --       refused  0, TIME, ms until this one should look again (-1: when it is called), place in line (-1: none), 1 if the
---                ticket was not there before, a number for the holder, the same on all nodes; 2^40: others wait
+--                ticket was not there before, a number for the holder, the same on all nodes; 2^40: a try comes after waiters
 --       -3, TIME, the restart guard in force
 --
 -- Run twice: the second run finds the place its own, and the ticket in line. If it was given back in between, an id
@@ -68,7 +68,7 @@ if rank >= 0 and left >= 0 and left < 300 then
 elseif rank > 1 then
   left = -1
 end
-if (rank ~= 0 or place ~= '-1') and first() then return {0, now, left, rank, joined, 1099511627776} end -- unless it goes first
+if (rank < 0 or rank > 0 and place == '-1') and first() then return {0, now, left, rank, joined, 1099511627776} end
 local by, who = 0, holder or kind ~= 'm' and call('ZRANGE', K, 0, 0)[1] or ''
 for i = 1, math.min(#who, 40) do by = (by * 31 + string.byte(who, i)) % 1099511627776 end
 return {0, now, left, rank, joined, by}
