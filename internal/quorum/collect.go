@@ -225,9 +225,10 @@ func (h *Hold) Successor(now Moment) *Hold {
 		switch r.vote = h.On[i].vote; {
 		case r.vote == Grants && again:
 			r.vote = Apart
-		case r.vote == Grants || r.vote == Refuses:
-			r.vote, r.stands, r.place = Refuses, true, h.On[i].place
-			r.next = now.Mono + h.Sleep(r.place)
+		case r.vote == Grants: // it may be the first there again, and no message may say so
+			r.vote, r.stands, r.place, r.next = Refuses, true, h.On[i].place, now.Mono+h.Moment()
+		case r.vote == Refuses:
+			r.stands, r.place, r.next = true, h.On[i].place, now.Mono+h.Sleep(h.On[i].place)
 		}
 	}
 	apart := n.Count(Apart)

@@ -432,6 +432,37 @@ func TestBoundLinesThatDisagree(t *testing.T) {
 	})
 }
 
+// Two waiters without push are given half of the nodes each, and each is the first there again when it gives them back. They settle
+// that too, on four nodes and on two of three.
+func TestBoundPushlessLinesThatDisagree(t *testing.T) {
+	for _, nodes := range []int{3, 4} {
+		seeds(t, 8, sim.Config{Nodes: nodes}, func(w *world) {
+			lease, half := w.take(w.new().mutex().Lock), nodes/2
+			for _, n := range w.Nodes[:half] {
+				n.Step(-500 * time.Millisecond)
+			}
+			var line []*waiter
+			for _, off := range []time.Duration{0, -time.Hour} { // the second one's place is by each node's own clock
+				c := w.listed(redlatch.Options{}, pushless)
+				c.Wall.Step(off)
+				if nodes == 3 {
+					c.Link(2).Sever()
+				}
+				line = append(line, w.wait(c.mutex().Lock))
+			}
+			if a, b := w.waiting(mutex, w.Nodes[0]), w.waiting(mutex, w.Nodes[half]); a[0] != b[1] || a[1] != b[0] {
+				w.Fatalf("in line are %q and %q, want two orders", a, b)
+			}
+			time.Sleep(claim)
+			w.free(lease)
+			for range 2 {
+				lease, line = w.first(line, time.Second, "one of them gives way")
+				w.free(lease)
+			}
+		})
+	}
+}
+
 // Others hold two of three nodes for long. A waiter that is given the third one again and again leaves it alone soon, and keeps
 // its place everywhere.
 func TestWaiterLeavesAMinorityAlone(t *testing.T) {

@@ -184,8 +184,12 @@ func rotated(i int) func([]core.Scripter) []core.Scripter {
 
 // pushless lists nodes that cannot be subscribed to.
 func pushless(nodes []core.Scripter) []core.Scripter {
+	type clocked interface {
+		core.Scripter
+		WallClock() time.Time
+	}
 	for i, n := range nodes {
-		nodes[i] = struct{ core.Scripter }{n}
+		nodes[i] = struct{ clocked }{n.(clocked)}
 	}
 	return nodes
 }
