@@ -37,7 +37,7 @@ var mutants = []mutant{
 		"behind && !held &&", "behind &&", "tests/virtual/TestOrderBesideANodeThatLacksTheHold"},
 	{"A waiter is told who holds the lock.", "internal/script/lua/acquire.lua",
 		"(rank < 0 or rank > 0 and place == '-1')", "(rank ~= 0 or place ~= '-1')", "tests/virtual/TestRefusalNamesTheHolder"},
-	{"Where lines disagree, a waiter goes to their end.", "internal/quorum/collect.go",
+	{"If lines disagree, a waiter goes to their end.", "internal/quorum/collect.go",
 		"behind && !held &&", "false && !held &&", "internal/quorum/TestWhoGoesToTheEnd"},
 	{"A waiter without push learns that it has the same nodes again.", "internal/quorum/collect.go",
 		"h.On[i].place, now.Mono+h.Moment()", "h.On[i].place, now.Mono+h.Sleep(0)", "tests/virtual/TestBoundPushlessLinesThatDisagree"},
