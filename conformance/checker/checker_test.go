@@ -95,6 +95,12 @@ func TestCheck(t *testing.T) {
 		{name: "a token twice", claims: []checker.Claim{held(ex, 0, 10, 7), held(ex, 10, 20, 7)}, want: []string{checker.RuleUnique}},
 		{name: "a smaller token", claims: []checker.Claim{held(ex, 0, 10, 7), held(ex, 10, 20, 6), held(ex, 20, 30, 8)}, want: []string{checker.RuleOrder}},
 		{name: "a smaller token, much later", claims: []checker.Claim{held(ex, 0, 10, 7), held(ex, 10, 20, 8), held(ex, 20, 30, 5)}, want: []string{checker.RuleOrder}},
+		{name: "a smaller token, recorded after its validity", claims: []checker.Claim{
+			held(ex, 10, 20, 7), with(held(ex, 30, 31, 6), func(c *checker.Claim) { c.Asked, c.ValidUntil = at(0), at(9) }),
+		}},
+		{name: "the same, but asked for after the greater one", claims: []checker.Claim{
+			held(ex, 10, 20, 7), with(held(ex, 30, 31, 6), func(c *checker.Claim) { c.Asked, c.ValidUntil = at(21), at(29) }),
+		}, want: []string{checker.RuleOrder}},
 		{name: "a smaller token, told not to mind", claims: []checker.Claim{held(ex, 0, 10, 7), held(ex, 10, 20, 6)}, rules: &checker.Rules{Forgotten: true}},
 		{name: "concurrent permits in either order", claims: []checker.Claim{
 			with(permit(10, 20, 2, 0, 2), func(c *checker.Claim) { c.Asked = at(0) }), with(permit(11, 20, 2, 1, 1), func(c *checker.Claim) { c.Asked = at(0) }),

@@ -10,7 +10,8 @@ import (
 // Exclusive claims follow each other, so their tokens must rise from grant to
 // grant. Permits are granted side by side, and which of two concurrent calls
 // was served first cannot be seen from outside; there a token must exceed those
-// granted before its holder asked.
+// granted before its holder asked. So it is with a grant that was recorded after
+// its validity had ended: its process stood still between Lock and the record.
 func tokens(claims []Claim, rules *Rules) []*Violation {
 	if rules.Forgotten {
 		return nil
@@ -28,13 +29,13 @@ func tokens(claims []Claim, rules *Rules) []*Violation {
 			first[c.Token] = i
 		}
 		steps = append(steps, step{c.Granted, begins, i})
-		if c.Kind == Permit && !c.Asked.IsZero() {
+		if untimed(c) && !c.Asked.IsZero() {
 			steps = append(steps, step{c.Asked, asks, i})
 		}
 	}
 
 	highest := -1          // index of the highest token granted so far
-	floor := map[int]int{} // by permit: the value of highest when it asked
+	floor := map[int]int{} // by untimed claim: the value of highest when it asked
 	judge := func(i, than int) {
 		if than >= 0 && claims[i].Token < claims[than].Token {
 			order = append(order, violation(RuleOrder, claims[i].Granted,
@@ -47,7 +48,7 @@ func tokens(claims []Claim, rules *Rules) []*Violation {
 		case s.kind == asks:
 			floor[s.i] = highest
 			continue
-		case c.Kind != Permit:
+		case !untimed(c):
 			judge(s.i, highest)
 		default:
 			if than, ok := floor[s.i]; ok {
@@ -60,4 +61,9 @@ func tokens(claims []Claim, rules *Rules) []*Violation {
 	}
 	slices.SortStableFunc(twice, func(a, b *Violation) int { return a.At.Compare(b.At) })
 	return append(twice, order...)
+}
+
+// untimed tells whether the time of a grant says nothing about its order among others.
+func untimed(c Claim) bool {
+	return c.Kind == Permit || !c.ValidUntil.IsZero() && c.ValidUntil.Before(c.Granted)
 }
