@@ -159,7 +159,7 @@ func (l *Lease) ValidUntil() time.Time {
 // returns nil when a majority has confirmed that since the call began; ValidUntil has moved then. If the
 // lease has ended, the error is [ErrLost] or [ErrReleased]. If too few nodes answered before ctx ended, or
 // within 3 s, or Expiry - MinValidity if that is longer, it is the [NodeError] of each that did not, and the lease is held until
-// ValidUntil, as before.
+// ValidUntil, as before. The time is counted as for [Lease.Release].
 func (l *Lease) Confirm(ctx context.Context) error {
 	if ended := l.ended(); ended != nil {
 		return ended
@@ -231,8 +231,9 @@ func (l *Lease) Members() []*Lease { return l.members }
 // Release gives the lock back. The lease ends at once, whatever the network does. Release
 // returns when a majority of the nodes has confirmed, and goes on with the others in the
 // background. It also works with a context that has ended; if ctx ends later, the waiting ends
-// a moment later, a second at most. Without an answer it returns a moment after 3 s, or Expiry - MinValidity if that is longer. If
-// other goroutines of this process wait for the lock, Release may hand it on to the next of them, and sends nothing.
+// a moment later, a second at most. Without an answer it returns a moment after 3 s, or Expiry - MinValidity if that is longer.
+// That time does not run while more than 512 calls of the provider queue for a node that answers them. If other goroutines of this
+// process wait for the lock, Release may hand it on to the next of them, and sends nothing.
 //
 // The error is [ErrLost] if the lease was lost before. If no majority has confirmed, it is the
 // [NodeError] of each failed node, joined: others then wait until a retry in the background

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/redlatch/redlatch/internal/quorum"
@@ -20,6 +21,9 @@ const maxProbes = 16
 // of abandoned calls refuses these at once, so nothing waits for it.
 type backlog struct {
 	node *Node
+
+	// Crowded is a quorum.Time: until then the node has answered, while calls waited here for room. It was not silent to them.
+	Crowded atomic.Int64
 
 	mu     sync.Mutex
 	soon   []extension // the nearest deadline first
@@ -68,7 +72,9 @@ func (b *backlog) send() {
 	n := b.node
 	for len(b.soon)+len(b.rest) > 0 {
 		failing, room, wait := n.Health.failing.Load(), b.sent < maxUnderWay, n.Health.patience()
-		if failing && room && len(b.soon) > 0 {
+		if !room {
+			b.Crowded.Store(n.Health.heard.Load())
+		} else if failing && len(b.soon) > 0 {
 			wait = min(wait, -n.set.Since(b.probe))
 		}
 		switch {

@@ -139,12 +139,12 @@ func (t *Lease) Confirm(ctx context.Context) error {
 	if !t.check() {
 		return h.err
 	}
-	began, late := l.set.Now(), l.set.Silence()
+	began := l.set.Now()
 	t.confirms++
 	defer func() { t.confirms-- }()
 	h.m.Hurry(began)
 	h.step()
-	got := h.await(h.m.Quorum(), len(h.seats), late.Done(), ctx.Done(), func(i int) (bool, bool) {
+	got := t.majority(ctx, began.Mono, func(i int) (bool, bool) {
 		extended, failed := h.m.On[i].Confirms(began.Mono)
 		return extended, failed || h.m.Phase != quorum.Held || h.lease != t
 	})
@@ -153,7 +153,7 @@ func (t *Lease) Confirm(ctx context.Context) error {
 		return h.err
 	case got == reached:
 		return nil
-	case got == open && late.Err() != nil:
+	case got == open && ctx.Err() == nil:
 		return l.says(ctx, h.failures(l.set.ErrNoAnswer, each), began.Mono, -1)
 	}
 	return l.says(ctx, h.failures(errLeft, each), began.Mono, -1)

@@ -69,9 +69,7 @@ func (h *hold) release(ctx context.Context, cause error, why observe.Reason) err
 func (t *Lease) removed(ctx context.Context, began quorum.Time, closing bool) error {
 	h, l := t.of, t.of.lock
 	gone := func(i int) (bool, bool) { return !h.m.On[i].Stands(), h.m.On[i].Tries() > 1 }
-	late, stop := context.WithTimeout(l.set.Silence(), max(l.set.Opt.Window(), cluster.SilentAfter)-l.set.Since(began))
-	defer stop()
-	got := h.await(h.m.Quorum(), len(h.seats), late.Done(), ctx.Done(), gone)
+	got := t.majority(ctx, began, gone)
 	silence := l.set.ErrNoAnswer
 	if !closing {
 		silence = cmp.Or(ctx.Err(), silence)
@@ -85,4 +83,23 @@ func (t *Lease) removed(ctx context.Context, began quorum.Time, closing bool) er
 		return nil
 	}
 	return l.failed(h.failures(silence, func(r *quorum.Record) bool { return got == open && r.Stands() }))
+}
+
+// majority is [monitor.await] for a holder's call, until ctx ends or the nodes have been silent for too long since it began. A queue
+// in this process is no silence of a node. It gives up mu meanwhile.
+func (t *Lease) majority(ctx context.Context, began quorum.Time, says func(i int) (done, failed bool)) outcome {
+	h, set := t.of, t.of.lock.set
+	for from := began; ; began = from {
+		late, stop := context.WithTimeout(set.Silence(), max(set.Opt.Window(), cluster.SilentAfter)-set.Since(began))
+		got := h.await(h.m.Quorum(), len(h.seats), late.Done(), ctx.Done(), says)
+		stop()
+		for i, n := range h.lock.nodes {
+			if done, _ := says(i); !done {
+				from = max(from, n.Backlog.Crowded.Load())
+			}
+		}
+		if got != open || ctx.Err() != nil || from == began {
+			return got
+		}
+	}
 }

@@ -1,8 +1,12 @@
 package virtual_test
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
+	"slices"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -195,4 +199,37 @@ func TestReleaseCountsItsOwnCalls(t *testing.T) {
 			w.Errorf("got %v after %v, want an error after 3 to 3.6 s", err, took)
 		}
 	})
+}
+
+// Calls that queue in this process are not the silence of a node that answers, however long that takes.
+func TestBoundQueueIsNoSilence(t *testing.T) {
+	for name, call := range map[string]func(*redlatch.Lease, context.Context) error{
+		"Release": (*redlatch.Lease).Release, "Confirm": (*redlatch.Lease).Confirm,
+	} {
+		t.Run(name, func(t *testing.T) {
+			in(t, 1, func(w *world) {
+				c := w.client(redlatch.Options{Expiry: time.Minute, MinValidity: time.Minute - 3*time.Second})
+				c.Link(0).SetDelay(650*time.Millisecond, 660*time.Millisecond)
+				leases := make([]*redlatch.Lease, 3*512+1) // four round trips
+				errs := make([]error, len(leases))
+				var wg sync.WaitGroup
+				for i := range leases {
+					wg.Go(func() { leases[i], errs[i] = c.Mutex(fmt.Sprint(i)).Lock(w.Context()) })
+				}
+				if wg.Wait(); errors.Join(errs...) != nil {
+					w.Fatal(cmp.Or(errs...))
+				}
+				began := time.Now()
+				for i, lease := range leases {
+					wg.Go(func() { errs[i] = call(lease, w.Context()) })
+				}
+				wg.Wait()
+				if errs = slices.DeleteFunc(errs, func(err error) bool { return err == nil }); len(errs) > 0 {
+					w.Errorf("%d calls failed, the first with: %v", len(errs), errs[0])
+				} else if took := time.Since(began); took < 5*time.Second {
+					w.Errorf("the last call returned after %v, want a queue of 5 s at least", took)
+				}
+			})
+		})
+	}
 }
