@@ -115,11 +115,11 @@ func (l *link) pump(d Direction, src, dst net.Conn) {
 	defer writer.Wait()
 	defer close(queue)
 	var tail []byte // the end of the piece before, since a mark may be split
+	buffer := make([]byte, pieceSize)
 	for {
-		data := make([]byte, pieceSize)
-		n, err := src.Read(data)
+		n, err := src.Read(buffer)
 		if n > 0 {
-			next := piece{data: data[:n]}
+			next := piece{data: bytes.Clone(buffer[:n])}
 			if d == Requests {
 				var ends bool
 				if tail, ends = l.requested(tail, next.data); ends {

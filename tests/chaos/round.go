@@ -232,10 +232,15 @@ func (r *round) close() error {
 			_ = p.kill()
 		}
 	}
-	for _, links := range r.proxies {
-		for _, link := range links {
-			link.Close()
-		}
-	}
+	r.closeProxies()
 	return closeServers(r.servers)
+}
+
+// closeProxies drops what has not reached the servers yet. On a busy machine that may be thousands of connections, which a proxy has
+// not accepted in time: their commands would take locks long after the workers have ended.
+func (r *round) closeProxies() {
+	for _, link := range slices.Concat(r.proxies...) {
+		link.Close()
+	}
+	r.proxies = nil
 }

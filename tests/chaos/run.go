@@ -180,6 +180,7 @@ func runRound(ctx context.Context, cfg Config, i int, faulty time.Duration) (*ro
 	}
 	r.finish()
 	r.countDropped()
+	r.closeProxies()
 	r.judge(rules)
 
 	for j, s := range r.servers {
