@@ -80,7 +80,7 @@ func (n *Node) Run(ctx *CallContext, c script.Call) (script.Reply, error) {
 		}
 		return err == ErrSlow
 	}
-	if n.IsPrompt(ctx) { // it may go together with others
+	if n.isUsual(ctx) { // it may go together with others
 		if reply, err := n.RunPromptly(ctx.Values, nil, c, ctx.Routine); !slow(err) {
 			return reply, err
 		}
@@ -163,8 +163,16 @@ func recovered(err *error) {
 	}
 }
 
+// maxOwnCall is the longest patience with which callers make their own calls: they cannot leave those when their context is cancelled.
+const maxOwnCall = 400 * time.Millisecond
+
 // IsPrompt reports whether a caller may make a call itself that must be back when ctx ends.
 func (n *Node) IsPrompt(ctx context.Context) bool {
+	return n.Health.patience() <= maxOwnCall && n.isUsual(ctx)
+}
+
+// isUsual reports whether a call may end when an answer has usually come, and ctx leaves the time to make it again.
+func (n *Node) isUsual(ctx context.Context) bool {
 	deadline, limited := ctx.Deadline()
 	return n.pipeliner != nil && !n.Health.slow.Load() && !n.Health.late.Load() && !n.Health.failing.Load() &&
 		(!limited || time.Until(deadline) > 2*n.Health.patience())

@@ -119,12 +119,12 @@ func TestWayBecomesLonger(t *testing.T) {
 			t.Fatal("the first slow call was not cut short")
 		}
 		for i := range 30 {
-			if node.IsPrompt(t.Context()) && node.Health.patience() < time.Second || call(time.Second) != 0 {
+			if node.isUsual(t.Context()) && node.Health.patience() < time.Second || call(time.Second) != 0 {
 				t.Fatalf("call %d after the first slow answer is cut short", i+1)
 			}
 		}
-		if call(time.Millisecond); !node.IsPrompt(t.Context()) {
-			t.Error("the node answers as usual again, and callers may not make their own calls")
+		if call(time.Millisecond); !node.isUsual(t.Context()) {
+			t.Error("the node answers as usual again, and calls do not end as soon as usual")
 		}
 	})
 }

@@ -187,6 +187,8 @@ var mutants = []mutant{
 		"-set.Since(began))", ")", "tests/virtual/TestReleaseCountsItsOwnCalls"},
 	{"A queue in this process is no silence of a node.", "internal/engine/release.go",
 		"|| from == began", "|| true", "tests/virtual/TestBoundQueueIsNoSilence"},
+	{"A caller makes no call itself to a far node.", "internal/cluster/node.go",
+		"n.Health.patience() <= maxOwnCall && ", "", "tests/virtual/TestFarNodeDoesNotKeepItsCallers"},
 	{"An extension that hangs is followed by another one.", "internal/engine/seat.go",
 		"h.step() // another", "// another", "tests/virtual/TestExtensionThatHangsIsNotTheLast"},
 	{"A try that gave way beside a dead node asks whether others have the lock.", "internal/engine/ask.go",

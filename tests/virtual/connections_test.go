@@ -186,7 +186,7 @@ func TestReleaseCountsItsOwnCalls(t *testing.T) {
 	in(t, 1, func(w *world) {
 		pipes := &timed{}
 		c := w.beside(redlatch.Options{}, func(link *sim.Link) core.Scripter { pipes.Link = link; return pipes })
-		pipes.roundTrip.Store(int64(90 * time.Millisecond))
+		pipes.roundTrip.Store(int64(70 * time.Millisecond))
 		for range 100 {
 			w.free(w.take(c.mutex().Lock))
 		}
@@ -199,6 +199,39 @@ func TestReleaseCountsItsOwnCalls(t *testing.T) {
 			w.Errorf("got %v after %v, want an error after 3 to 3.6 s", err, took)
 		}
 	})
+}
+
+// A caller cannot leave a call that it makes itself, so it makes none to a node whose answers may take seconds (seed 21000031).
+func TestFarNodeDoesNotKeepItsCallers(t *testing.T) {
+	for _, call := range []string{"Lock", "Release"} {
+		t.Run(call, func(t *testing.T) {
+			in(t, 1, func(w *world) {
+				pipes := &timed{}
+				c := w.beside(redlatch.Options{}, func(link *sim.Link) core.Scripter { pipes.Link = link; return pipes })
+				var lease *redlatch.Lease
+				for i := 1; i <= 100; i++ {
+					pipes.roundTrip.Store(int64(time.Duration(i) * 9 * time.Millisecond))
+					var err error
+					if lease, err = c.Mutex(fmt.Sprint(i)).Lock(w.Context()); err != nil {
+						w.Fatal(err)
+					}
+				}
+				w.Nodes[0].Pause()
+				defer w.Nodes[0].Resume()
+				ctx, cancel := context.WithCancel(w.Context())
+				time.AfterFunc(near, cancel)
+				began, err := time.Now(), error(nil)
+				if call == "Lock" {
+					_, err = c.mutex().Lock(ctx)
+				} else {
+					err = lease.Release(ctx)
+				}
+				if took := time.Since(began); !errors.Is(err, context.Canceled) || took > near+time.Second {
+					w.Errorf("got %v after %v, want the context's error a second after its end at most", err, took)
+				}
+			})
+		})
+	}
 }
 
 // Calls that queue in this process are not the silence of a node that answers, however long that takes.
