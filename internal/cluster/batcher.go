@@ -47,10 +47,19 @@ type batchers struct {
 	of map[way]*batcher
 }
 
+// A Span is how long calls have that go together.
+type Span int8
+
+const (
+	Soon    Span = iota // until answers have usually come
+	window              // see [Set.Window]
+	silence             // see [Set.Silence]
+)
+
 // A way is what calls have in common that may go together.
 type way struct {
-	route   string
-	routine bool
+	route string
+	has   Span
 }
 
 // A batcher sends the calls to one server.
@@ -69,10 +78,9 @@ type request struct {
 }
 
 // RunPromptly is [Node.Run] in the caller's goroutine: it comes back soon, perhaps with [ErrSlow],
-// or with [ErrLeft] when leave is closed before the call was sent. Routine calls
-// go together only with each other, and have the window.
-func (n *Node) RunPromptly(values context.Context, leave <-chan struct{}, c script.Call, routine bool) (script.Reply, error) {
-	all, route, r := &n.batchers, way{n.pipeliner.Route(c.Key), routine}, &request{Call: c}
+// or with [ErrLeft] when leave is closed before the call was sent. Calls go together only if they have the same span.
+func (n *Node) RunPromptly(values context.Context, leave <-chan struct{}, c script.Call, has Span) (script.Reply, error) {
+	all, route, r := &n.batchers, way{n.pipeliner.Route(c.Key), has}, &request{Call: c}
 	all.mu.Lock()
 	b := all.of[route]
 	if b == nil {
@@ -97,8 +105,8 @@ func (n *Node) RunPromptly(values context.Context, leave <-chan struct{}, c scri
 		}
 	}
 	if r.makes != nil {
-		n.runAll(values, r.makes, routine)
-		all.landed(b, r.err == ErrSlow || routine && n.set.TimedOut(r.err))
+		n.runAll(values, r.makes, has)
+		all.landed(b, r.err == ErrSlow || has != Soon && n.set.TimedOut(r.err))
 		for _, other := range r.makes[1:] {
 			close(other.turn)
 		}
@@ -136,14 +144,16 @@ func (all *batchers) landed(b *batcher, late bool) {
 	b.writes--
 }
 
-// runAll makes the calls to one server as one pipeline, which ends soon unless they are routine. The context is a new one, since a
+// runAll makes the calls to one server as one pipeline, which ends after its span. The context is a new one, since a
 // client may read it after the call has returned. If the server does not know their script, the first call is sent alone, with the
 // source, and the others go together again.
-func (n *Node) runAll(values context.Context, requests []*request, routine bool) {
+func (n *Node) runAll(values context.Context, requests []*request, has Span) {
 	patience := n.Health.patience()
-	ctx := &CallContext{Context: n.prompt.after(patience, patience/4), Values: values, early: !routine}
-	if routine {
+	ctx := &CallContext{Context: n.prompt.after(patience, patience/4), Values: values, early: has == Soon}
+	if has == window {
 		ctx.Context = n.set.Window()
+	} else if has == silence {
+		ctx.Context = n.set.Silence()
 	}
 	for len(requests) > 0 {
 		commands := slices.Grow(requests[0].Commands, 4*(len(requests)-1))

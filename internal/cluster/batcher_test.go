@@ -86,7 +86,7 @@ func TestCallsGoTogether(t *testing.T) {
 		var calls sync.WaitGroup
 		call := func(c script.Call) {
 			calls.Go(func() {
-				reply, err := set.Nodes[0].RunPromptly(context.Background(), nil, c, false)
+				reply, err := set.Nodes[0].RunPromptly(context.Background(), nil, c, Soon)
 				if want := (script.Reply{int64(len(c.Key))}); err != nil || !slices.Equal(reply, want) {
 					t.Errorf("%s: got %v, %v, want %v", c.Key, reply, err, want)
 				}
@@ -100,7 +100,7 @@ func TestCallsGoTogether(t *testing.T) {
 		call(lua.Call([]string{"eeeee"}))
 		left := make(chan struct{})
 		close(left)
-		if _, err := set.Nodes[0].RunPromptly(context.Background(), left, plain("nobody"), false); err != ErrLeft {
+		if _, err := set.Nodes[0].RunPromptly(context.Background(), left, plain("nobody"), Soon); err != ErrLeft {
 			t.Errorf("got %v for a caller that left, want %v", err, ErrLeft)
 		}
 		close(s.answer)
@@ -132,7 +132,7 @@ func TestRepliesAreCounted(t *testing.T) {
 		Commands: [][]string{{"GET", "k"}, {"GET", "k"}},
 		Read:     func([]any) (script.Reply, error) { return nil, errors.New("read") },
 	}
-	if _, err := set.Nodes[0].RunPromptly(context.Background(), nil, c, false); err == nil || !strings.Contains(err.Error(), "1 replies to 2 commands") {
+	if _, err := set.Nodes[0].RunPromptly(context.Background(), nil, c, Soon); err == nil || !strings.Contains(err.Error(), "1 replies to 2 commands") {
 		t.Errorf("got %v, want an error that counts the replies", err)
 	}
 }

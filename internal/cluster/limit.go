@@ -59,6 +59,7 @@ type CallContext struct {
 	Strays          *atomic.Bool    // is set if the call is made once more, while the first one may still arrive; nil: nobody asks
 	Keeps           bool            // it keeps what is held, so it is sent however many calls have been abandoned
 	Routine         bool            // no caller waits for it, so it is never cut short
+	Removes         bool            // it gives something back, and has the time of [Set.Silence]
 	early           bool            // it ends when an answer has usually come
 }
 

@@ -71,7 +71,12 @@ func (n *Node) Invalid(err error) error {
 // deadline. Otherwise the call has all of its time: the way may have become longer, and a new connection takes several round trips.
 // So has a routine extension always: a lease has time to try again.
 func (n *Node) Run(ctx *CallContext, c script.Call) (script.Reply, error) {
-	if n.Health.heard.Load() == 0 || n.Health.failing.Load() || n.Health.late.Load() {
+	if has, together := n.gathers(ctx); together {
+		if reply, err := n.RunPromptly(ctx.Values, nil, c, has); err != ErrSlow {
+			return reply, err
+		}
+	}
+	if ctx.Routine || n.Health.heard.Load() == 0 || n.Health.failing.Load() || n.Health.late.Load() {
 		return n.runOnce(ctx, c)
 	}
 	slow := func(err error) bool {
@@ -81,7 +86,7 @@ func (n *Node) Run(ctx *CallContext, c script.Call) (script.Reply, error) {
 		return err == ErrSlow
 	}
 	if n.isUsual(ctx) { // it may go together with others
-		if reply, err := n.RunPromptly(ctx.Values, nil, c, ctx.Routine); !slow(err) {
+		if reply, err := n.RunPromptly(ctx.Values, nil, c, Soon); !slow(err) {
 			return reply, err
 		}
 	}
@@ -89,7 +94,7 @@ func (n *Node) Run(ctx *CallContext, c script.Call) (script.Reply, error) {
 	if n.Health.slow.Load() {
 		wait *= 4 // a call has found that out already
 	}
-	for deadline, _ := ctx.Deadline(); !ctx.Routine && time.Until(deadline) >= 2*wait; wait *= 4 {
+	for deadline, _ := ctx.Deadline(); time.Until(deadline) >= 2*wait; wait *= 4 {
 		early := *ctx
 		early.Context, early.early = n.prompt.after(wait, wait/4), true
 		if reply, err := n.runEarly(&early, c); !slow(err) {
@@ -98,6 +103,18 @@ func (n *Node) Run(ctx *CallContext, c script.Call) (script.Reply, error) {
 		n.Health.slow.Store(true)
 	}
 	return n.runOnce(ctx, c)
+}
+
+// gathers reports whether a call goes together with others and has all of its time, however slow the node is. Routine extensions do,
+// and releases in a crowd: one by one they would wait for the client's few connections until leases are lost.
+func (n *Node) gathers(ctx *CallContext) (has Span, together bool) {
+	switch {
+	case n.pipeliner == nil || n.Health.failing.Load():
+		return Soon, false
+	case ctx.Routine:
+		return window, true
+	}
+	return silence, ctx.Removes && n.set.Calls.count.Load() > maxWrites && !n.isUsual(ctx) && !n.underWay.isFull(n)
 }
 
 // runEarly is runOnce that comes back when ctx ends, with [ErrSlow], whatever the client does.

@@ -117,7 +117,7 @@ func (h *hold) proceed(ctx context.Context) {
 	}
 	c := s.begin(verb, now)
 	h.mu.Unlock()
-	reply, err := s.node.RunPromptly(c.values, ctx.Done(), c.Call, false)
+	reply, err := s.node.RunPromptly(c.values, ctx.Done(), c.Call, cluster.Soon)
 	h.mu.Lock()
 	if err == cluster.ErrSlow { // once more, with all the time that a call has
 		if verb == quorum.Acquire {

@@ -28,7 +28,7 @@ func (c *caller) plain(now quorum.Time) int64 {
 func (c *caller) take(asked quorum.Moment, token int64) (*Lease, error) {
 	l, n, h := c.lock, c.lock.nodes[0], c.lock.newHold(c.ctx)
 	take, value := h.Take(token)
-	reply, err := n.RunPromptly(c.ctx, c.ctx.Done(), take, false)
+	reply, err := n.RunPromptly(c.ctx, c.ctx.Done(), take, cluster.Soon)
 	if err == cluster.ErrLeft {
 		return nil, nil
 	}
@@ -61,7 +61,7 @@ func (s *seat) drop() bool {
 	}
 	s.alone = ""
 	h.mu.Unlock()
-	done := s.node.Drop(h.Keys[0], value, func(c script.Call) (script.Reply, error) { return s.node.RunPromptly(h.ctx, nil, c, false) })
+	done := s.node.Drop(h.Keys[0], value, func(c script.Call) (script.Reply, error) { return s.node.RunPromptly(h.ctx, nil, c, cluster.Soon) })
 	h.mu.Lock()
 	if done {
 		h.m.On[0].Abandon()

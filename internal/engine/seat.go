@@ -176,7 +176,7 @@ func (s *seat) run(c call) (script.Reply, error) {
 	h, l, n := s.h, s.h.lock, s.node
 	ctx := &cluster.CallContext{Values: c.values, Left: &h.left, Keeps: c.verb == quorum.Extend, Routine: c.routine}
 	if c.verb == quorum.Release {
-		ctx.Context = l.set.Silence() // its answer is worth as much when it comes late
+		ctx.Context, ctx.Removes = l.set.Silence(), true // its answer is worth as much when it comes late
 		if c.value != "" && n.Drop(c.Key, c.value, func(c script.Call) (script.Reply, error) { return n.Run(ctx, c) }) {
 			return nil, nil
 		}

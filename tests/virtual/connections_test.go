@@ -266,3 +266,59 @@ func TestBoundQueueIsNoSilence(t *testing.T) {
 		})
 	}
 }
+
+// narrow is a client with few connections.
+type narrow struct {
+	*sim.Link
+	roundTrip atomic.Int64
+	inUse     chan struct{}
+}
+
+// travel waits for a connection, and uses it for a round trip.
+func (n *narrow) travel(ctx context.Context) error {
+	select {
+	case n.inUse <- struct{}{}:
+		defer func() { <-n.inUse }()
+		return travel(ctx, n.roundTrip.Load())
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
+
+func (n *narrow) EvalSha(ctx context.Context, sha string, keys, args []string) ([]int64, error) {
+	if err := n.travel(ctx); err != nil {
+		return nil, err
+	}
+	return n.Link.EvalSha(ctx, sha, keys, args)
+}
+
+func (n *narrow) Pipeline(ctx context.Context, commands [][]string) ([]any, error) {
+	if err := n.travel(ctx); err != nil {
+		return nil, err
+	}
+	return n.Link.Pipeline(ctx, commands)
+}
+
+// A client has few connections to a node that has become far. One by one it gets 300 calls through in 40 s: they have to go together.
+func TestBoundCrowdOverFewConnections(t *testing.T) {
+	in(t, 1, func(w *world) {
+		client := &narrow{inUse: make(chan struct{}, 4)}
+		c := w.beside(redlatch.Options{}, func(link *sim.Link) core.Scripter { client.Link = link; return client })
+		leases := make([]*redlatch.Lease, 300)
+		for i := range leases {
+			leases[i] = w.take(c.RWMutex(fmt.Sprint(i)).Lock)
+		}
+		w.free(w.take(c.rw().Lock)) // the node learns the script
+		client.roundTrip.Store(int64(530 * time.Millisecond))
+		time.Sleep(2 * expiry)
+		errs := make([]error, len(leases))
+		var wg sync.WaitGroup
+		for i, lease := range leases {
+			wg.Go(func() { errs[i] = lease.Release(w.Context()) })
+		}
+		wg.Wait()
+		if errs = slices.DeleteFunc(errs, func(err error) bool { return err == nil }); len(errs) > 0 {
+			w.Errorf("%d releases failed, the first with: %v", len(errs), errs[0])
+		}
+	})
+}
