@@ -21,10 +21,12 @@ func (w *worker) revoke(d door) {
 
 // confirm asks whether a lease is held; if it is, that is not about to end.
 func (w *worker) confirm(d door, lease *redlatch.Lease) {
-	began := time.Now()
+	began, wall := time.Now(), w.client.Wall.Now()
 	err := lease.Confirm(w.life)
 	w.sound(d.request.Name, err)
-	if left := time.Until(lease.ValidUntil()); err == nil && lease.Context().Err() == nil && left < w.run.expiry(w.client)/2-time.Since(began) && !w.client.Killed() {
+	left := time.Until(lease.ValidUntil())
+	took := max(time.Since(began), w.client.Wall.Now().Sub(wall)) // a lease ends by either clock (seed 27000004)
+	if err == nil && lease.Context().Err() == nil && left < w.run.expiry(w.client)/2-took && !w.client.Killed() {
 		w.run.fail("%s: confirmed, and the lease ends in %v", d.request.Name, left)
 	}
 }
