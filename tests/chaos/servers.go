@@ -117,8 +117,9 @@ func (s *server) watch(ctx context.Context) time.Duration {
 	const pause = 20 * time.Millisecond
 	c := client.NewClient(&client.Options{Addr: s.Addr(), ReadTimeout: 30 * time.Second})
 	defer func() { _ = c.Close() }()
-	_ = c.Ping(context.WithoutCancel(ctx)).Err() // it connects
-	var worst time.Duration
+	began := time.Now()
+	_ = c.Ping(context.WithoutCancel(ctx)).Err()
+	worst := time.Since(began) / 4 // it connects, which takes as many round trips
 	for goesOn, last := true, time.Now(); goesOn; last = time.Now() {
 		if goesOn = sleep(ctx, pause); goesOn {
 			_ = c.Ping(context.WithoutCancel(ctx)).Err()

@@ -471,8 +471,12 @@ func TestWaiterLeavesAMinorityAlone(t *testing.T) {
 			w.put(mutex, n, time.Hour)
 		}
 		wt := w.wait(w.new().mutex().Lock)
+		first := w.waiting(mutex, w.Nodes[1])[0]
 		next := w.wait(w.new().mutex().Lock)
 		time.Sleep(time.Second)
+		if slices.Contains(w.waiting(mutex, w.Nodes[1]), first) {
+			w.Error("the waiter has given a node back, and waits under the same id: a late release would remove its next grant")
+		}
 		calls := w.stats.Calls.Load()
 		time.Sleep(10 * time.Second)
 		if n := w.stats.Calls.Load() - calls; n > 200 {
