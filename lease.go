@@ -232,7 +232,7 @@ func (l *Lease) Members() []*Lease { return l.members }
 // returns when a majority of the nodes has confirmed, and goes on with the others in the
 // background. It also works with a context that has ended; if ctx ends later, the waiting ends
 // a moment later, a second at most. Without an answer it returns a moment after 3 s, or Expiry - MinValidity if that is longer.
-// That time does not run while more than 512 calls of the provider queue for a node that answers them. If other goroutines of this
+// That time does not run while calls of the provider queue behind 512 others for a node that answers. If other goroutines of this
 // process wait for the lock, Release may hand it on to the next of them, and sends nothing.
 //
 // The error is [ErrLost] if the lease was lost before. If no majority has confirmed, it is the

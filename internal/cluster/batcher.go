@@ -77,7 +77,7 @@ type request struct {
 	err   error
 }
 
-// RunPromptly is [Node.Run] in the caller's goroutine: it comes back soon, perhaps with [ErrSlow],
+// RunPromptly is [Node.Run] in the caller's goroutine: it comes back within its span, perhaps with [ErrSlow],
 // or with [ErrLeft] when leave is closed before the call was sent. Calls go together only if they have the same span.
 func (n *Node) RunPromptly(values context.Context, leave <-chan struct{}, c script.Call, has Span) (script.Reply, error) {
 	all, route, r := &n.batchers, way{n.pipeliner.Route(c.Key), has}, &request{Call: c}
