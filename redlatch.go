@@ -1,11 +1,16 @@
 package redlatch
 
 import (
+	"errors"
 	"fmt"
 	"math"
+	"reflect"
+	"strings"
 
 	"github.com/redlatch/redlatch/core"
+	"github.com/redlatch/redlatch/internal/cluster"
 	"github.com/redlatch/redlatch/internal/engine"
+	"github.com/redlatch/redlatch/internal/failure"
 )
 
 // A Scripter is one Redis deployment, bound by the adapter of a client: goredis.New(client), say.
@@ -27,11 +32,35 @@ func New(opts *Options, nodes ...Scripter) (*Provider, error) {
 	if err != nil {
 		return nil, err
 	}
-	group, err := engine.New(nodes, opt)
-	if err != nil {
-		return nil, err
+	if len(nodes) == 0 {
+		return nil, fmt.Errorf("%w: 0 nodes, at least 1 wanted", ErrInvalid)
 	}
-	return &Provider{group}, nil
+	for i, node := range nodes {
+		if err := check(node, nodes[:i]); err != nil { // it may not be able to say its address
+			err = failure.Say(strings.TrimPrefix(err.Error(), ErrInvalid.Error()+": "), err)
+			return nil, failure.Errorf("%w: %w", ErrInvalid, &NodeError{Node: i, Err: err})
+		}
+	}
+	return &Provider{engine.New(nodes, opt)}, nil
+}
+
+// check says what is wrong with a node, as far as can be seen without asking it.
+func check(node Scripter, before []Scripter) error {
+	if node == nil {
+		return errors.New("nil Scripter")
+	}
+	if v := reflect.ValueOf(node); v.Kind() == reflect.Pointer && v.IsNil() {
+		return fmt.Errorf("nil %T", node)
+	}
+	for i, other := range before {
+		if cluster.Same(node, other) {
+			return fmt.Errorf("the same Scripter as node %d", i)
+		}
+	}
+	if c, ok := node.(core.Checker); ok {
+		return c.Check()
+	}
+	return nil
 }
 
 // Mutex returns the mutex of that name, which may be any string. It sends nothing.

@@ -65,10 +65,7 @@ func (s *server) Eval(_ context.Context, source string, keys, _ []string) ([]int
 func TestCallsGoTogether(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := &server{answer: make(chan struct{}), known: map[string]bool{}}
-		set, err := New([]core.Scripter{s}, Options{Expiry: 10 * time.Second}, nobody{})
-		if err != nil {
-			t.Fatal(err)
-		}
+		set := New([]core.Scripter{s}, Options{Expiry: 10 * time.Second}, nobody{})
 		defer set.Close()
 		lua := script.New("return #KEYS[1]")
 		plain := func(key string) script.Call {
@@ -122,10 +119,7 @@ func (*short) Pipeline(context.Context, [][]string) ([]any, error) { return []an
 
 // A Scripter that loses a reply is in error, and not the next caller's.
 func TestRepliesAreCounted(t *testing.T) {
-	set, err := New([]core.Scripter{&short{}}, Options{Expiry: 10 * time.Second}, nobody{})
-	if err != nil {
-		t.Fatal(err)
-	}
+	set := New([]core.Scripter{&short{}}, Options{Expiry: 10 * time.Second}, nobody{})
 	defer set.Close()
 	c := script.Call{
 		Key:      "k",

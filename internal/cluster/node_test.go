@@ -42,10 +42,7 @@ func TestForgottenConnections(t *testing.T) {
 		t.Run(fmt.Sprint("punctual: ", punctual), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				f := &forgetful{punctual: punctual}
-				set, err := New([]core.Scripter{f}, Options{Expiry: 30 * time.Second, MinValidity: 27 * time.Second}, nobody{})
-				if err != nil {
-					t.Fatal(err)
-				}
+				set := New([]core.Scripter{f}, Options{Expiry: 30 * time.Second, MinValidity: 27 * time.Second}, nobody{})
 				defer set.Close()
 				time.Sleep(time.Second)
 				call := func(forgotten, connections int32, least, most time.Duration, want error) {
@@ -98,10 +95,7 @@ func (d *distant) EvalSha(ctx context.Context, _ string, _, _ []string) ([]int64
 func TestWayBecomesLonger(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d := &distant{}
-		set, err := New([]core.Scripter{d}, Options{Expiry: 30 * time.Second, MinValidity: 27 * time.Second}, nobody{})
-		if err != nil {
-			t.Fatal(err)
-		}
+		set := New([]core.Scripter{d}, Options{Expiry: 30 * time.Second, MinValidity: 27 * time.Second}, nobody{})
 		defer set.Close()
 		time.Sleep(time.Second)
 		node := set.Nodes[0]

@@ -15,11 +15,7 @@ import (
 
 func observed(t *testing.T, f func(observe.Event)) *Set {
 	t.Helper()
-	s, err := New([]core.Scripter{&none{}}, Options{Observer: f}, nobody{})
-	if err != nil {
-		t.Fatal(err)
-	}
-	return s
+	return New([]core.Scripter{&none{}}, Options{Observer: f}, nobody{})
 }
 
 // An observer that is stuck while too much happens is told the end of all that it was told the begin

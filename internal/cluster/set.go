@@ -1,7 +1,6 @@
 package cluster
 
 import (
-	"errors"
 	"fmt"
 	"reflect"
 	"slices"
@@ -30,19 +29,13 @@ type Set struct {
 	mistake         atomic.Pointer[error] // two nodes are the same server
 }
 
-// New checks the nodes. Their messages to the waiters of this process go to waiters.
-func New(scripters []core.Scripter, opt Options, waiters Audience) (*Set, error) {
-	if len(scripters) == 0 {
-		return nil, fmt.Errorf("%w: 0 nodes, at least 1 wanted", core.ErrInvalid)
-	}
+// New returns a set of one node or more. Their messages to the waiters of this process go to waiters.
+func New(scripters []core.Scripter, opt Options, waiters Audience) *Set {
 	s := &Set{Opt: opt, id: random.ID(""), ErrNoAnswer: fmt.Errorf("no answer within %v", opt.Window())}
 	s.Calls.Closed, s.Calls.still = make(chan struct{}), make(chan struct{}, 1)
 	s.epoch, s.Observer.tell = time.Now().Add(-time.Hour), opt.Observer
 	s.Gate.set, s.Gate.room = s, maxUnderWay
 	for i, sc := range scripters {
-		if err := check(scripters, i); err != nil {
-			return nil, (&Node{set: s, index: i}).Invalid(err) // the Scripter may not be able to say its address
-		}
 		s.Nodes = append(s.Nodes, newNode(s, i, sc, waiters))
 	}
 	if w, is := scripters[0].(interface{ WallClock() time.Time }); is {
@@ -50,36 +43,17 @@ func New(scripters []core.Scripter, opt Options, waiters Audience) (*Set, error)
 	}
 	now := s.Now()
 	s.Schedule.set, s.Schedule.apart = s, now.Wall-now.Mono
-	return s, nil
+	return s
 }
 
-// check says what is wrong with the i-th node, as far as can be seen without asking it.
-func check(scripters []core.Scripter, i int) error {
-	sc := scripters[i]
-	if sc == nil {
-		return errors.New("nil Scripter")
-	}
-	if v := reflect.ValueOf(sc); v.Kind() == reflect.Pointer && v.IsNil() {
-		return fmt.Errorf("nil %T", sc)
-	}
-	for j, other := range scripters[:i] {
-		if same(sc, other) {
-			return fmt.Errorf("the same Scripter as node %d", j)
-		}
-	}
-	if c, ok := sc.(core.Checker); ok {
-		return c.Check()
-	}
-	return nil
-}
-
-func same(a, b core.Scripter) bool {
+// Same reports whether two Scripters are known to be one.
+func Same(a, b core.Scripter) bool {
 	return reflect.ValueOf(a).Comparable() && reflect.ValueOf(b).Comparable() && a == b
 }
 
 // Same reports whether other is a set of the same Scripters.
 func (s *Set) Same(other *Set) bool {
-	return slices.EqualFunc(s.Nodes, other.Nodes, func(a, b *Node) bool { return same(a.scripter, b.scripter) })
+	return slices.EqualFunc(s.Nodes, other.Nodes, func(a, b *Node) bool { return Same(a.scripter, b.scripter) })
 }
 
 // Proposal returns the token, in us, that this client suggests to all nodes at that moment: what the

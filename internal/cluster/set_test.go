@@ -20,10 +20,7 @@ func (nobody) Rouse()      {}
 // What is given back after Close has given up, as when a silent node answers in the end, does
 // not start the timer again by which Close gives up.
 func TestNothingBeginsAfterClose(t *testing.T) {
-	s, err := New([]core.Scripter{&none{}}, Options{}, nobody{})
-	if err != nil {
-		t.Fatal(err)
-	}
+	s := New([]core.Scripter{&none{}}, Options{}, nobody{})
 	if err := s.Close(); err != nil {
 		t.Fatal(err)
 	}
@@ -43,10 +40,7 @@ func (leaseOf) Close(context.Context) error { return nil }
 func TestProposalInAnyOrder(t *testing.T) {
 	now := time.Now()
 	for _, ahead := range []int{0, 1} {
-		s, err := New([]core.Scripter{&none{}, &none{}}, Options{}, nobody{})
-		if err != nil {
-			t.Fatal(err)
-		}
+		s := New([]core.Scripter{&none{}, &none{}}, Options{}, nobody{})
 		s.Nodes[ahead].Health.learn(s.Mono(), []int64{1, now.Add(time.Hour).UnixMicro()})
 		s.Nodes[1-ahead].Health.learn(s.Mono(), []int64{1, now.UnixMicro()})
 		if got := time.UnixMicro(s.Proposal(s.Mono())).Sub(now); got < 59*time.Minute {

@@ -26,17 +26,15 @@ type Group struct {
 	holds map[string]*hold // that wait in the nodes' lines, by id
 }
 
-// New returns a group of nodes; the error says what is wrong with them.
-func New(nodes []core.Scripter, opt cluster.Options) (g *Group, err error) {
-	g = &Group{lines: map[string]*line{}, holds: map[string]*hold{}}
-	if g.set, err = cluster.New(nodes, opt, g); err != nil {
-		return nil, err
-	}
+// New returns a group of one node or more.
+func New(nodes []core.Scripter, opt cluster.Options) *Group {
+	g := &Group{lines: map[string]*line{}, holds: map[string]*hold{}}
+	g.set = cluster.New(nodes, opt, g)
 	if opt.Label != "-" {
 		g.label = ":" + opt.Label
 	}
 	g.all, g.first = newPanel(g.set, g.set.Nodes), newPanel(g.set, g.set.Nodes[:1])
-	return g, nil
+	return g
 }
 
 // Close ends waiting calls and releases every lease; see [cluster.Set.Close].
