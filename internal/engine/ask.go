@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"cmp"
 	"time"
 
 	"github.com/redlatch/redlatch/internal/cluster"
@@ -12,11 +13,10 @@ type asking struct {
 	*caller
 	waits   bool
 	gate    place
-	place   int64       // in the nodes' lines, by their clocks; 0: not known
-	came    quorum.Time // there
-	listens bool        // to the nodes, since one has refused
-	late    bool        // a majority has granted too late, once
-	safe    bool        // the call does not wait for itself
+	place   int64 // in the nodes' lines, by their clocks; 0: not known
+	listens bool  // to the nodes, since one has refused
+	late    bool  // a majority has granted too late, once
+	safe    bool  // the call does not wait for itself
 }
 
 // acquire asks the nodes until the lock is held or the call ends.
@@ -34,12 +34,13 @@ func (c *caller) acquire(waits bool) (lease *Lease, err error) {
 	if err != nil {
 		return nil, err
 	}
-	// Its place in line counts from now: the waiters of another process must not come after all of this one's.
-	a := &asking{caller: c, waits: waits, gate: gate, came: gate.from}
+	// Its place counts from now, unless a caller that gave up left it one: other processes must not come after all waiters here.
+	c.came = cmp.Or(c.came, gate.from)
+	a := &asking{caller: c, waits: waits, gate: gate}
 	defer a.end()
 	plain := int64(0)
 	if len(l.nodes) > 1 {
-		a.place, plain = l.set.Proposal(a.came), c.plain(a.came)
+		a.place, plain = l.set.Proposal(gate.from)-(gate.from-c.came)/1000, c.plain(gate.from)
 	}
 	for h := a.newHold(l.set.Now(), plain); h != nil; {
 		lease, h, err = a.ask(h)
@@ -62,6 +63,9 @@ func (a *asking) newHold(at quorum.Moment, plain int64) *hold {
 	h := a.lock.newHold(a.ctx)
 	h.m = quorum.New(&a.lock.rules, a.waits && plain == 0, at)
 	h.plain, h.place, h.came = plain, a.place, a.came
+	if h.m.Waits && a.more && !a.lock.Shared && a.lock.Permits == 0 && a.ctx.Value(apart{}) == nil {
+		h.serves = localHandOvers + 1
+	}
 	for i, n := range a.lock.nodes {
 		if len(h.seats) > 1 && n.Lags() {
 			h.m.On[i].Lags()
@@ -75,16 +79,15 @@ func (a *asking) ask(h *hold) (*Lease, *hold, error) {
 	l, g := a.lock, a.lock.Group
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	g.mu.Lock()
-	a.hold = h
-	followed := h.m.Waits && len(g.lines[l.line].callers) > 1
-	g.mu.Unlock()
-	if followed && !l.Shared && l.Permits == 0 && a.ctx.Value(apart{}) == nil {
-		h.serves = localHandOvers + 1
-	}
 	asked := l.set.Mono()
+	g.mu.Lock()
+	if ln := g.lines[l.line]; a.waits {
+		ln.asks, ln.asked = h, cmp.Or(ln.asked, asked)
+	}
+	g.mu.Unlock()
 	for h.proceed(a.ctx); h.m.Phase == quorum.Trying; h.proceed(a.ctx) {
 		if err := a.await(h); err != nil {
+			a.answered = h.m.Waited()
 			h.finish(quorum.Left)
 			h.gate, a.gate = a.gate, place{}
 			h.gate.leaveAfter(h)

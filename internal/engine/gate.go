@@ -47,7 +47,7 @@ func (p *place) leave(h *hold) {
 	if unheard {
 		set.Gate.Tell(p.from, h.failures(set.ErrNoAnswer, silent))
 	}
-	wasted := h != nil && h.m.Reason == quorum.Left && h.m.Count(quorum.Silent) > len(h.seats)-h.m.Quorum()
+	wasted := h != nil && h.m.Reason == quorum.Left && h.m.Count(quorum.Silent) > h.m.Spare()
 	set.Gate.Leave(p.from, over && set.Opt.Window() < cluster.SilentAfter, wasted)
 }
 

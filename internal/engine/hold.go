@@ -148,7 +148,7 @@ func (h *hold) ends() {
 			h.came, h.place = now.Mono, l.set.Proposal(now.Mono)
 		}
 		h.successor = l.newHold(h.ctx)
-		h.successor.m, h.successor.place, h.successor.came = h.m.Successor(now), h.place, h.came
+		h.successor.m, h.successor.place, h.successor.came, h.successor.serves = h.m.Successor(now), h.place, h.came, h.serves
 	}
 	if h.listed {
 		l.Group.enlist(h.ID, nil)
@@ -177,7 +177,7 @@ func (h *hold) hopeless() {
 			lasting++
 		}
 	}
-	if lasting > len(h.seats)-h.m.Quorum() {
+	if lasting > h.m.Spare() {
 		h.final = h.lock.failed(h.failures(nil, nil))
 	}
 	if h.final != nil {

@@ -1,7 +1,9 @@
 package engine
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"slices"
 	"time"
 
@@ -31,24 +33,28 @@ const maxTogether = 128
 // fields belong to Group.mu.
 type line struct {
 	callers []*caller
+	asks    *hold       // with which the front asks the nodes, or last did
+	asked   quorum.Time // since when; a front that leaves without an answer passes that on. 0: the last one had its answer
 	handed  *hold       // that is handed on in this process; nil: there is none
 	timer   *time.Timer // ends that
 }
 
 // A caller is one call that wants the lock.
 type caller struct {
-	lock    *Lock
-	ctx     context.Context
-	end     func(cause error) // tells it that its lease has ended
-	mayWait func(behind bool) error
-	began   quorum.Time
-	waits   quorum.Time // when the observer was told that it does; 0: it was not
+	lock     *Lock
+	ctx      context.Context
+	end      func(cause error) // tells it that its lease has ended
+	mayWait  func(behind bool) error
+	began    quorum.Time
+	deadline time.Time   // of ctx; zero: it has none
+	waits    quorum.Time // when the observer was told that it does; 0: it was not
 
 	turn      chan *Lease // of capacity 1: the lease of the one before it, or nil when it comes to the front; nil: it was there at once
 	front     bool
-	more      bool  // others were behind it then
-	successor bool  // it gets the lock from the one before it
-	hold      *hold // once the caller is at the front; belongs to Group.mu
+	more      bool        // others were behind it then
+	successor bool        // it gets the lock from the one before it
+	came      quorum.Time // from when its place in the nodes' lines counts
+	answered  bool        // a majority had answered when it gave up
 }
 
 // wait takes the lock, and waits for it.
@@ -57,6 +63,7 @@ func (c *caller) wait() (lease *Lease, err error) {
 	if err := c.mayWait(false); err != nil {
 		return nil, err
 	}
+	c.deadline, _ = c.ctx.Deadline()
 	g.mu.Lock()
 	ln := g.lines[l.line]
 	if ln == nil {
@@ -93,26 +100,28 @@ func (c *caller) wait() (lease *Lease, err error) {
 		return lease, nil
 	}
 	defer func() { c.leave(lease) }() // even if the context's Value panics
-	return c.acquire(true)
+	lease, err = c.acquire(true)
+	if c.turn != nil && errors.Is(err, errLeft) { // it may have only just come to the front
+		err = c.behind()
+	}
+	return lease, err
 }
 
-// behind returns the error for a caller that leaves the line before it was at the front: what the front caller would get.
+// behind returns the error for a caller that has stood behind others. It has waited for them, unless the nodes fail, or owe the front
+// an answer for longer than usual.
 func (c *caller) behind() error {
-	g := c.lock.Group
+	l, g, ln := c.lock, c.lock.Group, line{}
 	g.mu.Lock()
-	var front *hold
-	if ln := g.lines[c.lock.line]; ln != nil && len(ln.callers) > 0 {
-		front = ln.callers[0].hold
-	}
+	ln = *cmp.Or(g.lines[l.line], &ln)
 	g.mu.Unlock()
-	if front != nil {
-		front.mu.Lock()
-		defer front.mu.Unlock()
-		if front.failures(nil, nil) != nil || g.set.Since(front.came) >= g.set.Opt.Window() {
-			return front.says(c.ctx, c.began)
+	if h := ln.asks; h != nil {
+		h.mu.Lock()
+		defer h.mu.Unlock()
+		if h.m.Count(quorum.Fails) > h.m.Spare() || ln.asked != 0 && l.set.Since(ln.asked) >= l.soon() {
+			return h.says(c.ctx, c.began)
 		}
 	}
-	return c.lock.says(c.ctx, nil, c.began, -1) // callers of this process
+	return l.says(c.ctx, nil, c.began, -1)
 }
 
 // advance lets the front go: one, or the readers up to the next writer. It is called with mu held.
@@ -144,12 +153,28 @@ func (c *caller) leave(has *Lease) bool {
 	}
 	ln := g.lines[key]
 	ln.callers = slices.DeleteFunc(ln.callers, func(o *caller) bool { return o == c })
+	if has != nil || c.answered {
+		ln.asked = 0
+	}
 	if has != nil && has.of.serves > 1 {
 		ln.handed = has.of
 		ln.timer = time.AfterFunc(localTime, func() { g.over(has.of) })
+	} else if has == nil && c.front && len(ln.callers) > 0 && !ln.callers[0].front {
+		ln.relieve(c)
 	}
 	g.advance(key)
 	return true
+}
+
+// relieve finds who follows a front that has given up, and lets it keep that one's place in the nodes' lines. Callers that have no time
+// left to ask are passed over: in a stream of them the lock would stay free, since each leaves before its answer.
+func (ln *line) relieve(front *caller) {
+	needs := time.Now().Add(front.lock.trip(4 * time.Millisecond))
+	last := ln.callers[len(ln.callers)-1]
+	i := slices.IndexFunc(ln.callers, func(c *caller) bool { return c.deadline.IsZero() || c.deadline.After(needs) || c == last })
+	next := ln.callers[i]
+	copy(ln.callers[1:], ln.callers[:i])
+	ln.callers[0], next.came = next, max(next.began, front.came)
 }
 
 // over lets the line's front ask the nodes again, once a hold is not handed on any more.

@@ -14,10 +14,10 @@ type attempt struct {
 }
 
 // Taken reports whether so many nodes refuse that the others make no difference.
-func (h *Hold) Taken() bool { return h.Count(Refuses)+h.Count(Apart) > h.spare() }
+func (h *Hold) Taken() bool { return h.Count(Refuses)+h.Count(Apart) > h.Spare() }
 
 // Waited reports whether a waiter has waited for others: a majority has answered it, and does not fail now.
-func (h *Hold) Waited() bool { return h.Waits && h.answered && h.Count(Fails) <= h.spare() }
+func (h *Hold) Waited() bool { return h.Waits && h.answered && h.Count(Fails) <= h.Spare() }
 
 // GoesFirst reports whether the hold's place is before all who wait, on nodes that refuse it: it is held, or goes first of several
 // that are tried.
@@ -53,7 +53,7 @@ func (h *Hold) collect(now Moment) Time {
 		return until.Mono
 	}
 	h.Token = 0 // of a majority that it has no more: others may have had the lock since
-	spare := h.spare()
+	spare := h.Spare()
 	split := !h.Waits && grants > 0 && refuses > 0 // others have tried at the same moment, and give their nodes back
 	if split && h.part == 0 {
 		h.part = now.Mono
@@ -206,7 +206,7 @@ func (h *Hold) yield(now Moment) Time {
 	// After a clock was set the lines may disagree. Then chance decides which waiter yields first; and if that does not help, each
 	// goes to the end of all lines, which agree on that. Beside a holder, a grant says nothing about the lines: that node lacks the hold.
 	if behind && h.rounds == 0 || now.Mono >= h.yields {
-		h.ToTheEnd = behind && !held && h.rounds >= maxRounds<<min(h.spare(), 1)
+		h.ToTheEnd = behind && !held && h.rounds >= maxRounds<<min(h.Spare(), 1)
 		h.End(Yields, now)
 		return Never
 	}
@@ -233,7 +233,7 @@ func (h *Hold) Successor(now Moment) *Hold {
 	}
 	apart := n.Count(Apart)
 	for i := range n.On { // nobody can hold the lock without so many
-		if r := &n.On[i]; apart > h.spare() && r.vote == Apart {
+		if r := &n.On[i]; apart > h.Spare() && r.vote == Apart {
 			r.vote, r.next = Silent, now.Mono+h.Around(h.Moment())
 		}
 	}

@@ -33,8 +33,8 @@ type Rules struct {
 // Quorum returns how many nodes are a majority.
 func (r *Rules) Quorum() int { return r.Nodes/2 + 1 }
 
-// spare is how many nodes a majority can do without.
-func (r *Rules) spare() int { return r.Nodes - r.Quorum() }
+// Spare returns how many nodes a majority can do without.
+func (r *Rules) Spare() int { return r.Nodes - r.Quorum() }
 
 // lasts returns until when a node has a hold at least, if it got or extended it in a call that began at t0.
 func (r *Rules) lasts(t0 Moment) Moment { return t0.Add(r.Expiry - r.Drift) }

@@ -3,6 +3,8 @@ package crowd_test
 import (
 	"context"
 	"fmt"
+	"slices"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -143,6 +145,9 @@ func (f *findings) Errorf(format string, args ...any) {
 // judge reports the findings, unless the machine stood still for longer than the locks are to bear.
 func (f *findings) judge(seed int, p plan, longest, most time.Duration) {
 	f.Helper()
+	if longest > 100*time.Millisecond { // after which a caller that gives up blames the server
+		f.said = slices.DeleteFunc(f.said, func(s string) bool { return strings.HasSuffix(s, "no answer before the caller left") })
+	}
 	switch {
 	case len(f.said) == 0:
 		f.Logf("seed %d: the longest pause was %v", seed, longest)

@@ -494,6 +494,95 @@ func TestCancelledBesideNobody(t *testing.T) {
 	})
 }
 
+// giveUp starts callers, one after each gap, that take turns with the locks and wait for half a second. It returns their errors.
+func giveUp(callers int, gap time.Duration, locks ...redlatch.Locker) []error {
+	errs := make([]error, callers)
+	var wg sync.WaitGroup
+	for i := range errs {
+		lock := redlatch.Within(locks[i%len(locks)], 500*time.Millisecond)
+		wg.Go(func() { errs[i] = redlatch.Do(context.Background(), lock, func(context.Context) error { return nil }) })
+		time.Sleep(gap)
+	}
+	wg.Wait()
+	return errs
+}
+
+// Callers of one process come at almost the same time, and wait for as long. So each comes to the front of their line when it has no
+// time left for an answer. It has waited for others all the same, and does not blame the nodes.
+func TestCallersThatGiveUpTogether(t *testing.T) {
+	eachKind(t, func(w *world, k kind) {
+		c := w.new()
+		defer w.free(w.take(k.lock(w.new()).Lock))
+		locks := []redlatch.Locker{k.next(c)}
+		if k.name == "writer" {
+			locks = append(locks, asReader(c), asReader(c))
+		}
+		for i, err := range giveUp(30, 10*time.Microsecond, locks...) {
+			if !errors.Is(err, redlatch.ErrNotAcquired) {
+				w.Fatalf("caller %d got %v, want %v", i, err, redlatch.ErrNotAcquired)
+			}
+		}
+	})
+}
+
+// A process far from the nodes has a stream of callers, and the lock is held until they begin to give up: from then on the first of them
+// has always less time left than an answer takes. They get the lock all the same when it is free, and their turn beside other processes.
+func TestStreamOfCallersThatGiveUp(t *testing.T) {
+	for _, rivals := range []int{0, 3} {
+		t.Run(fmt.Sprint("rivals ", rivals), func(t *testing.T) {
+			eachKind(t, func(w *world, k kind) {
+				c, held := w.new(), w.take(k.lock(w.new()).Lock)
+				for i := range w.Nodes {
+					c.Link(i).SetDelay(near, near)
+				}
+				var others []taking
+				for range rivals {
+					others = append(others, k.next(w.new()).Lock)
+				}
+				var wg sync.WaitGroup
+				wg.Go(func() {
+					time.Sleep(time.Second)
+					w.free(held)
+					w.contend(3*time.Second, 5*near, others...)
+				})
+				errs := giveUp(700, near/2, k.next(c))
+				wg.Wait()
+				if !errors.Is(errs[0], redlatch.ErrNotAcquired) {
+					w.Errorf("the first caller got %v, want that it has given up", errs[0])
+				}
+				for from := 200; from < 500; from += 100 {
+					if !slices.Contains(errs[from:from+100], nil) {
+						w.Errorf("none of the 100 callers from %d on got the lock; the first: %v", from, errs[from])
+					}
+				}
+			})
+		})
+	}
+}
+
+// Callers of one process wait for nodes that hang. No caller is at the front for long, or one is all the time. Neither looks as if
+// others had the lock.
+func TestCallersBehindASilence(t *testing.T) {
+	for _, stays := range []bool{false, true} {
+		each(t, func(w *world) {
+			c := w.new()
+			w.free(w.take(c.mutex().Lock))
+			for _, n := range w.Nodes {
+				n.Pause()
+				defer n.Resume()
+			}
+			if stays {
+				defer w.wait(c.mutex().Lock).leave()
+			}
+			for i, err := range giveUp(100, near, c.mutex()) {
+				if failed := (*redlatch.NodeError)(nil); !errors.As(err, &failed) {
+					w.Fatalf("the first one stays: %v; caller %d got %v, want a NodeError", stays, i, err)
+				}
+			}
+		})
+	}
+}
+
 // The question to one of three nodes fails, and the node is back a moment later. It gets the hold at once, so that another one may fail.
 func TestNodeThatMissedTheQuestionCountsSoon(t *testing.T) {
 	for _, k := range kinds[:3] {
