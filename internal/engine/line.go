@@ -41,20 +41,20 @@ type line struct {
 
 // A caller is one call that wants the lock.
 type caller struct {
-	lock     *Lock
-	ctx      context.Context
-	end      func(cause error) // tells it that its lease has ended
-	mayWait  func(behind bool) error
-	began    quorum.Time
-	deadline time.Time   // of ctx; zero: it has none
-	waits    quorum.Time // when the observer was told that it does; 0: it was not
+	lock    *Lock
+	ctx     context.Context
+	end     func(cause error) // tells it that its lease has ended
+	mayWait func(behind bool) error
+	began   quorum.Time
+	waits   quorum.Time // when the observer was told that it does; 0: it was not
 
 	turn      chan *Lease // of capacity 1: the lease of the one before it, or nil when it comes to the front; nil: it was there at once
 	front     bool
-	more      bool        // others were behind it then
-	successor bool        // it gets the lock from the one before it
-	came      quorum.Time // from when its place in the nodes' lines counts
-	answered  bool        // a majority had answered when it gave up
+	queued    time.Duration // how long it has stood behind others before that
+	more      bool          // others were behind it then
+	successor bool          // it gets the lock from the one before it
+	came      quorum.Time   // from when its place in the nodes' lines counts
+	answered  bool          // a majority had answered when it gave up
 }
 
 // wait takes the lock, and waits for it.
@@ -63,7 +63,6 @@ func (c *caller) wait() (lease *Lease, err error) {
 	if err := c.mayWait(false); err != nil {
 		return nil, err
 	}
-	c.deadline, _ = c.ctx.Deadline()
 	g.mu.Lock()
 	ln := g.lines[l.line]
 	if ln == nil {
@@ -137,6 +136,7 @@ func (g *Group) advance(key string) {
 		if !c.front {
 			c.front, c.more = true, i+1 < len(ln.callers)
 			if c.turn != nil {
+				c.queued = g.set.Since(c.began)
 				c.turn <- nil
 			}
 		}
@@ -166,15 +166,15 @@ func (c *caller) leave(has *Lease) bool {
 	return true
 }
 
-// relieve finds who follows a front that has given up, and lets it keep that one's place in the nodes' lines. Callers that have no time
-// left to ask are passed over: in a stream of them the lock would stay free, since each leaves before its answer.
+// relieve finds who follows a front that has given up, and lets it keep that one's place in the nodes' lines. If the front had used
+// up its time behind others, so have the next ones, most likely: each would leave before its answer, and the lock would stay free.
+// Then the last one asks, which has the most time.
 func (ln *line) relieve(front *caller) {
-	needs := time.Now().Add(front.lock.trip(4 * time.Millisecond))
-	last := ln.callers[len(ln.callers)-1]
-	i := slices.IndexFunc(ln.callers, func(c *caller) bool { return c.deadline.IsZero() || c.deadline.After(needs) || c == last })
-	next := ln.callers[i]
-	copy(ln.callers[1:], ln.callers[:i])
-	ln.callers[0], next.came = next, max(next.began, front.came)
+	l, last := front.lock, len(ln.callers)-1
+	if l.set.Since(front.began)-front.queued < min(front.queued, l.trip(4*time.Millisecond)) {
+		ln.callers = slices.Insert(ln.callers[:last], 0, ln.callers[last])
+	}
+	ln.callers[0].came = max(ln.callers[0].began, front.came)
 }
 
 // over lets the line's front ask the nodes again, once a hold is not handed on any more.

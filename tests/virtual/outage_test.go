@@ -494,13 +494,15 @@ func TestCancelledBesideNobody(t *testing.T) {
 	})
 }
 
-// giveUp starts callers, one after each gap, that take turns with the locks and wait for half a second. It returns their errors.
+// giveUp starts callers, one after each gap, that take turns with the locks. Each is cancelled after half a second, as a request is
+// whose client has gone. It returns their errors.
 func giveUp(callers int, gap time.Duration, locks ...redlatch.Locker) []error {
 	errs := make([]error, callers)
 	var wg sync.WaitGroup
 	for i := range errs {
-		lock := redlatch.Within(locks[i%len(locks)], 500*time.Millisecond)
-		wg.Go(func() { errs[i] = redlatch.Do(context.Background(), lock, func(context.Context) error { return nil }) })
+		ctx, cancel := context.WithCancel(context.Background())
+		time.AfterFunc(500*time.Millisecond, cancel)
+		wg.Go(func() { errs[i] = redlatch.Do(ctx, locks[i%len(locks)], func(context.Context) error { return nil }) })
 		time.Sleep(gap)
 	}
 	wg.Wait()
@@ -526,17 +528,17 @@ func TestCallersThatGiveUpTogether(t *testing.T) {
 }
 
 // A process far from the nodes has a stream of callers, and the lock is held until they begin to give up: from then on the first of them
-// has always less time left than an answer takes. They get the lock all the same when it is free, and their turn beside other processes.
+// has little time left, or less than an answer takes. They get the lock all the same when it is free, and their turn beside other processes.
 func TestStreamOfCallersThatGiveUp(t *testing.T) {
-	for _, rivals := range []int{0, 3} {
-		t.Run(fmt.Sprint("rivals ", rivals), func(t *testing.T) {
+	for _, tt := range []struct{ rivals, perSecond int }{{0, 200}, {3, 200}, {3, 10}} {
+		t.Run(fmt.Sprintf("%+v", tt), func(t *testing.T) {
 			eachKind(t, func(w *world, k kind) {
 				c, held := w.new(), w.take(k.lock(w.new()).Lock)
 				for i := range w.Nodes {
 					c.Link(i).SetDelay(near, near)
 				}
 				var others []taking
-				for range rivals {
+				for range tt.rivals {
 					others = append(others, k.next(w.new()).Lock)
 				}
 				var wg sync.WaitGroup
@@ -545,19 +547,39 @@ func TestStreamOfCallersThatGiveUp(t *testing.T) {
 					w.free(held)
 					w.contend(3*time.Second, 5*near, others...)
 				})
-				errs := giveUp(700, near/2, k.next(c))
+				errs := giveUp(3*tt.perSecond, time.Second/time.Duration(tt.perSecond), k.next(c))
 				wg.Wait()
 				if !errors.Is(errs[0], redlatch.ErrNotAcquired) {
 					w.Errorf("the first caller got %v, want that it has given up", errs[0])
 				}
-				for from := 200; from < 500; from += 100 {
-					if !slices.Contains(errs[from:from+100], nil) {
-						w.Errorf("none of the 100 callers from %d on got the lock; the first: %v", from, errs[from])
+				for some := range slices.Chunk(errs[tt.perSecond:], tt.perSecond/2) {
+					if !slices.Contains(some, nil) {
+						w.Errorf("no caller of half a second got the lock; the first: %v", some[0])
 					}
 				}
 			})
 		})
 	}
+}
+
+// The first caller of a process gives up when it has been the first for a while. Nobody is passed over for that.
+func TestOrderBehindACallerThatGivesUp(t *testing.T) {
+	eachKind(t, func(w *world, k kind) {
+		c, held := w.new(), w.take(k.lock(w.new()).Lock)
+		var line []*waiter
+		for range 4 {
+			line = append(line, w.wait(k.next(c).Lock))
+		}
+		for _, wt := range line[:2] {
+			time.Sleep(time.Second)
+			wt.leave()
+		}
+		time.Sleep(near)
+		w.free(held)
+		for _, wt := range line[2:] {
+			w.free(wt.within(time.Second, "it is the next one"))
+		}
+	})
 }
 
 // Callers of one process wait for nodes that hang. No caller is at the front for long, or one is all the time. Neither looks as if
