@@ -5,12 +5,10 @@ import (
 	"fmt"
 	"math"
 	"reflect"
-	"strings"
 
 	"github.com/redlatch/redlatch/core"
 	"github.com/redlatch/redlatch/internal/cluster"
 	"github.com/redlatch/redlatch/internal/engine"
-	"github.com/redlatch/redlatch/internal/failure"
 )
 
 // A Scripter is one Redis deployment, bound by the adapter of a client: goredis.New(client), say.
@@ -37,8 +35,7 @@ func New(opts *Options, nodes ...Scripter) (*Provider, error) {
 	}
 	for i, node := range nodes {
 		if err := check(node, nodes[:i]); err != nil { // it may not be able to say its address
-			err = failure.Say(strings.TrimPrefix(err.Error(), ErrInvalid.Error()+": "), err)
-			return nil, failure.Errorf("%w: %w", ErrInvalid, &NodeError{Node: i, Err: err})
+			return nil, cluster.Invalid(err, func(err error) error { return &NodeError{Node: i, Err: err} })
 		}
 	}
 	return &Provider{engine.New(nodes, opt)}, nil

@@ -57,10 +57,10 @@ func (n *Node) addr() string {
 	return ""
 }
 
-// Invalid is Failed for a mistake of the program: the error is core.ErrInvalid, which may be in err already.
-func (n *Node) Invalid(err error) error {
+// Invalid returns err as a mistake of the program, at the node that failed names. It is core.ErrInvalid, which may be in err already.
+func Invalid(err error, failed func(error) error) error {
 	err = failure.Say(strings.TrimPrefix(err.Error(), core.ErrInvalid.Error()+": "), err)
-	return failure.Errorf("%w: %w", core.ErrInvalid, n.Failed(err))
+	return failure.Errorf("%w: %w", core.ErrInvalid, failed(err))
 }
 
 // Run makes a call and waits for the client, however long that takes: a caller that may not wait

@@ -80,7 +80,7 @@ func (n *Node) verify(ctx *CallContext) error {
 		return fmt.Errorf("not verified: the probe's reply is %v", reply)
 	case first != int64(n.index):
 		err = fmt.Errorf("%w: nodes %d and %d are the same server", core.ErrInvalid, first, n.index)
-		told := n.Invalid(err)
+		told := Invalid(err, n.Failed)
 		s.mistake.CompareAndSwap(nil, &told)
 		return err
 	}

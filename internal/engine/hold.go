@@ -172,7 +172,7 @@ func (h *hold) hopeless() {
 	for i := range h.seats {
 		switch s := &h.seats[i]; {
 		case errors.Is(s.err, core.ErrInvalid):
-			h.final = s.node.Invalid(s.err)
+			h.final = cluster.Invalid(s.err, s.node.Failed)
 		case s.err != nil && !rideable(s.err):
 			lasting++
 		}

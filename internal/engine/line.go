@@ -171,7 +171,7 @@ func (c *caller) leave(has *Lease) bool {
 // Then the last one asks, which has the most time.
 func (ln *line) relieve(front *caller) {
 	l, last := front.lock, len(ln.callers)-1
-	if l.set.Since(front.began)-front.queued < min(front.queued, l.trip(4*time.Millisecond)) {
+	if l.set.Since(front.began)-front.queued < min(front.queued, time.Duration(l.rules.Moment())) {
 		ln.callers = slices.Insert(ln.callers[:last], 0, ln.callers[last])
 	}
 	ln.callers[0].came = max(ln.callers[0].began, front.came)

@@ -206,7 +206,7 @@ var mutants = []mutant{
 	{"After a caller that had no time left to ask, the last one asks.", "internal/engine/line.go",
 		"if l.set.Since(front.began)", "if false && l.set.Since(front.began)", "tests/virtual/TestStreamOfCallersThatGiveUp"},
 	{"After any other caller that gives up, the next one asks.", "internal/engine/line.go",
-		"min(front.queued, l.trip(4*time.Millisecond))", "front.queued", "tests/virtual/TestOrderBehindACallerThatGivesUp"},
+		"min(front.queued, time.Duration(l.rules.Moment()))", "front.queued", "tests/virtual/TestOrderBehindACallerThatGivesUp"},
 	{"A process keeps its place when its first caller gives up.", "internal/engine/line.go",
 		"max(ln.callers[0].began, front.came)", "0", "tests/virtual/TestStreamOfCallersThatGiveUp"},
 	{"Context and ValidUntil look at the wall clock.", "internal/engine/lease.go",
