@@ -1,8 +1,8 @@
-// Package redlatch gives Go programs distributed mutexes, reader-writer locks and counting
-// semaphores on the Redis or Valkey that they already run.
+// Package redlatch provides distributed mutexes, reader-writer locks and counting semaphores on Redis or
+// Valkey.
 //
-// [New] takes the servers, each bound by the adapter of a client. The [Provider] makes the
-// locks. [Do] calls a function while one is held:
+// [New] takes one or more servers, each bound by the adapter for a Redis client, and returns a [Provider]
+// of locks. [Do] runs a function while a lock is held:
 //
 //	locks, err := redlatch.New(nil, goredis.New(client))
 //	...
@@ -12,20 +12,20 @@
 //
 // # Leases
 //
-// Each acquisition is a [Lease], which is extended in the background until you release it.
-// Nobody else gets the lock before the lease's context has ended. The lease is valid until
+// Acquiring a lock yields a [Lease], which is extended in the background until it is released. If it cannot
+// be extended in time, its context ends before anyone else can acquire the lock.
 //
-//	the moment before the last call that a majority of the servers has confirmed
-//	+ Options.Expiry - drift (1 % of Expiry and 2 ms, for clocks that do not run alike)
-//
-// No lock can stop a program that does not look at its context, or that is stopped itself and
-// then goes on. So give [Lease.Token] to the database that you write to, and let it refuse lower
-// tokens. And a server that loses its data has forgotten its locks, too: see [Options].RestartGuard.
+// No lock can stop a process that ignores its context, or that is paused and later resumes. To be safe
+// against that, pass the lease's fencing token to the resource that the lock protects, and have the resource
+// reject lower tokens. A server that loses its data also forgets its locks; see the RestartGuard and
+// MinReplicas fields of [Options].
 //
 // # Packages
 //
-// A program needs this package and an adapter: adapters/goredis, adapters/redigo,
-// adapters/rueidis or adapters/valkeygo. Package admin looks at locks from outside, election
-// chooses a leader, and observe writes to a log what the locks do. Module redlatchtest has a
-// server for tests. Package core is for authors of adapters.
+// A program needs this package and one adapter: adapters/goredis, adapters/redigo, adapters/rueidis or
+// adapters/valkeygo. This package is a facade. The locks are implemented in packages redlock and semaphore,
+// on top of package core, and each type is documented where it is defined.
+//
+// Package election chooses a leader, owned has locks that outlive a process, observe reports what the locks
+// are doing, and admin inspects and revokes them. Module redlatchtest provides an in-memory server for tests.
 package redlatch

@@ -7,169 +7,199 @@ import (
 	"fmt"
 	"slices"
 	"sync"
-	"time"
+
+	"github.com/redlatch/redlatch/core"
+	"github.com/redlatch/redlatch/internal/tuning"
 )
 
-// LockAll takes all of the locks or none. It takes them in an order of its own, so that two
-// callers with the same locks cannot deadlock. If it fails, a [HoldAtLeast] member that it had
-// taken stays closed for its time.
+// LockAll acquires all the given locks or none of them. If they are all free, that takes about one round
+// trip. Otherwise it waits for them in a fixed order, so that two callers cannot deadlock.
 //
-// The lease that it returns ends when the lease of any member ends, with the same cause. Call
-// Release in that case, too: it releases every member, even if one fails. ValidUntil is the
-// earliest deadline of the members, and Asked closes when any member's does. Token is 0;
-// Members has the leases with their tokens.
+// The lease that it returns ends when any member's lease does, with the same cause. Release it in that case
+// too, to release the other members. Its Token is 0; the members, which [core.Lease.Members] returns, have
+// the tokens.
 //
-// A mutex given twice is taken once, and so is one side of a reader-writer lock. LockAll
-// returns [ErrInvalid] for a semaphore given twice, for both sides of one reader-writer lock,
-// and for two different locks of the same kind and name; [ErrLost] if a member is lost while
-// LockAll waits for the others; and [ErrDeadlock], before it takes anything, if ctx carries
-// the lease of a member.
+// A mutex, or one side of a reader-writer lock, may be listed more than once. LockAll returns:
 //
-// LockAll also returns [ErrInvalid] for a third-party [Locker] with the name of another one,
-// since both may be the same lock.
-func LockAll(ctx context.Context, ls ...Locker) (lease *Lease, err error) {
-	order, err := sorted(ls)
+//   - [ErrInvalid] if a semaphore is listed twice, if both sides of a reader-writer lock are listed, or if
+//     two Lockers have the same name and might or might not be the same lock;
+//   - [ErrDeadlock], before acquiring anything, if ctx carries a lease on one of the locks;
+//   - [ErrLost] if a member is lost while LockAll waits for the others.
+//
+// If LockAll fails, a [HoldAtLeast] member that it had acquired stays locked for its minimum time.
+func LockAll(ctx context.Context, lockers ...Locker) (lease *Lease, err error) {
+	members, err := orderMembers(lockers)
 	if err != nil {
 		return nil, err
 	}
-	for _, l := range ls {
-		if err := deadlock(ctx, l); err != nil {
+	for _, m := range members {
+		if err := m.checkDeadlock(ctx); err != nil {
 			return nil, err
 		}
 	}
-	a := &all{}
-	var whole *Lease
-	whole, a.finish = NewLease(ctx, Claim{Release: a.release, ValidUntil: a.validUntil, Confirm: a.confirm, Listen: a.listen})
-	whole.members = make([]*Lease, len(ls))
-	waiting, giveUp := context.WithCancel(ctx)
-	defer giveUp()
-	defer context.AfterFunc(whole.context(), giveUp)()
+
 	defer func() {
-		if lease == nil { // even if a Locker panics
-			err = errors.Join(err, a.releaseMembers(ctx))
+		if lease == nil { // also if a Locker panics
+			releaseMembers(ctx, members)
 		}
 	}()
-	for _, group := range order {
-		member, err := ls[group[0]].Lock(waiting)
-		if err != nil && ctx.Err() == nil {
-			err = cmp.Or(context.Cause(whole.context()), err)
-		}
-		if err != nil {
-			return nil, err
-		}
-		a.taken = append(a.taken, member)
-		held := member.Context()
-		a.stops = append(a.stops, context.AfterFunc(held, func() { a.finish(context.Cause(held)) }))
-		for _, i := range group {
-			whole.members[i] = member
+	if err := acquireMembers(ctx, members); err != nil {
+		return nil, err
+	}
+
+	leases := make([]*Lease, len(lockers))
+	for _, m := range members {
+		for _, i := range m.positions {
+			leases[i] = m.lease
 		}
 	}
-	a.check()
-	if lost := context.Cause(whole.context()); lost != nil {
-		return nil, lost
+	group := core.JoinLeases(ctx, leases...)
+	if cause := context.Cause(group.Context()); cause != nil {
+		return nil, cause
 	}
-	return whole, nil
+	return group, nil
 }
 
-// all is what is behind LockAll's lease.
-type all struct {
-	taken  []*Lease // the members, each once, in the order they were taken
-	stops  []func() bool
-	finish context.CancelCauseFunc // ends the composite lease; only its first call counts
+// A member is one distinct lock among the arguments of LockAll.
+type member struct {
+	Locker
+	resource  *core.Resource // nil for a custom Locker
+	positions []int          // where it appears in the arguments
+	lease     *Lease         // nil while it is not held
 }
 
-// check ends the composite lease if a member's has ended.
-func (a *all) check() {
-	for _, m := range a.taken {
-		if held := m.Context(); held.Err() != nil {
-			a.finish(context.Cause(held))
+// acquireMembers acquires the members. It waits for a member only while it holds none that comes later.
+func acquireMembers(ctx context.Context, members []*member) error {
+	waitCtx, stopWaiting := context.WithCancelCause(ctx)
+	defer stopWaiting(nil)
+
+	passesLeft := tuning.LockAllPasses
+	if slices.ContainsFunc(members, (*member).hasSideEffects) {
+		passesLeft = 0
+	}
+
+	for i, m := range members {
+		if m.lease == nil && passesLeft > 0 && i < len(members)-1 {
+			tryAtOnce(waitCtx, members[i:])
+			passesLeft--
 		}
-	}
-}
-
-// validUntil returns the earliest of the members' deadlines.
-func (a *all) validUntil() (earliest time.Time) {
-	a.check()
-	for _, m := range a.taken {
-		if until := m.ValidUntil(); earliest.IsZero() || !until.IsZero() && until.Before(earliest) {
-			earliest = until
+		if m.lease == nil {
+			var err error
+			if m.lease, err = m.Lock(waitCtx); err != nil {
+				if ctx.Err() == nil && waitCtx.Err() != nil {
+					return context.Cause(waitCtx)
+				}
+				return err
+			}
 		}
+
+		held := m.lease.Context()
+		defer context.AfterFunc(held, func() { stopWaiting(context.Cause(held)) })()
 	}
-	return earliest
+	return nil
 }
 
-// confirm confirms all members, together.
-func (a *all) confirm(ctx context.Context) error {
-	errs := make([]error, len(a.taken))
+// tryAtOnce tries all the members concurrently, and keeps those that come before the first failure.
+func tryAtOnce(ctx context.Context, members []*member) {
 	var wg sync.WaitGroup
-	for i, m := range a.taken {
-		wg.Go(func() { errs[i] = m.Confirm(ctx) })
+	for _, m := range members {
+		wg.Add(1)
+		go func() {
+			defer wg.Done()
+			m.lease, _ = m.TryLock(ctx) // if this fails, Lock will wait or report the error
+		}()
 	}
 	wg.Wait()
-	return errors.Join(errs...)
-}
 
-func (a *all) listen(ask func()) {
-	for _, m := range a.taken {
-		m.wonders(ask)
+	if firstFailure := slices.IndexFunc(members, func(m *member) bool { return m.lease == nil }); firstFailure >= 0 {
+		releaseMembers(ctx, members[firstFailure:])
 	}
 }
 
-func (a *all) release(ctx context.Context) error {
-	a.check()
-	a.finish(ErrReleased)
-	return a.releaseMembers(ctx)
-}
-
-// releaseMembers releases all members, the last taken first, without waiting for one
-// before the next: a member whose release takes long must not cost another its lease.
-func (a *all) releaseMembers(ctx context.Context) error {
-	for _, stop := range a.stops {
-		stop()
-	}
-	errs := make([]error, len(a.taken))
-	var wg sync.WaitGroup
-	for i, m := range slices.Backward(a.taken) {
-		wg.Go(func() { errs[i] = m.Release(ctx) })
-		<-m.context().Done() // its claim has ended
-	}
-	wg.Wait()
-	slices.Reverse(errs)
-	return errors.Join(errs...)
-}
-
-// sorted returns the indices of ls in the order in which to take them, with equal
-// locks together.
-func sorted(ls []Locker) ([][]int, error) {
-	if len(ls) == 0 {
-		return nil, fmt.Errorf("%w: LockAll was given no locks, at least 1 wanted", ErrInvalid)
-	}
-	ids := make([]identity, len(ls))
-	order := make([]int, len(ls))
-	for i, l := range ls {
-		if unwrap(l) == nil {
-			return nil, fmt.Errorf("%w: lock %d given to LockAll is nil", ErrInvalid, i)
-		}
-		ids[i], order[i] = identify(l), i
-	}
-	compare := func(i, j int) int {
-		return cmp.Or(cmp.Compare(ids[i].kind, ids[j].kind), cmp.Compare(ls[i].Name(), ls[j].Name()))
-	}
-	slices.SortStableFunc(order, compare)
-
-	var groups [][]int
-	for _, i := range order {
-		if n := len(groups); n == 0 || compare(groups[n-1][0], i) != 0 {
-			groups = append(groups, []int{i})
-		} else if first := groups[n-1][0]; ids[first] == ids[i] && ids[i].permits > 0 {
-			return nil, fmt.Errorf("%w: locks %d and %d given to LockAll are both the semaphore %q, of which two callers could have one permit each and wait for each other",
-				ErrInvalid, first, i, ls[i].Name())
-		} else if ids[first] == ids[i] && ids[i].kind != "" {
-			groups[n-1] = append(groups[n-1], i)
-		} else {
-			return nil, fmt.Errorf("%w: locks %d and %d given to LockAll are both named %q but are not known to be one lock",
-				ErrInvalid, first, i, ls[i].Name())
+func releaseMembers(ctx context.Context, members []*member) {
+	var leases []*Lease
+	for _, m := range members {
+		if m.lease != nil {
+			leases = append(leases, m.lease)
+			m.lease = nil
 		}
 	}
-	return groups, nil
+	_ = core.JoinLeases(ctx, leases...).Release(ctx) // no work depended on them, and failures are retried
+}
+
+// hasSideEffects reports whether acquiring and releasing the member might keep it from being acquired again
+// right away.
+func (m *member) hasSideEffects() bool {
+	return m.resource == nil || anyLayer(m.Locker, func(l Locker) bool {
+		limit, ok := l.(holdLimit)
+		return ok && limit.isMinimum
+	})
+}
+
+func (m *member) checkDeadlock(ctx context.Context) error {
+	neverWaits := anyLayer(m.Locker, func(l Locker) bool {
+		limited, ok := l.(limitedWait)
+		return ok && limited.wait == 0
+	})
+	if neverWaits || m.resource == nil { // only a custom Locker knows how many holders it admits
+		return nil
+	}
+	return Deadlock(ctx, m.Locker)
+}
+
+// orderMembers returns the distinct locks among lockers, in the order in which every process acquires them.
+func orderMembers(lockers []Locker) ([]*member, error) {
+	if len(lockers) == 0 {
+		return nil, fmt.Errorf("redlatch: LockAll: %w: no locks were given", ErrInvalid)
+	}
+
+	all := make([]*member, len(lockers))
+	for i, l := range lockers {
+		innermost := core.Innermost(l)
+		if innermost == nil {
+			return nil, fmt.Errorf("redlatch: LockAll: %w: lock %d is nil", ErrInvalid, i)
+		}
+		resource, _ := innermost.(*core.Resource)
+		all[i] = &member{Locker: l, resource: resource, positions: []int{i}}
+	}
+	slices.SortStableFunc(all, compareMembers)
+
+	members := all[:1]
+	for _, m := range all[1:] {
+		previous := members[len(members)-1]
+		if compareMembers(previous, m) != 0 {
+			members = append(members, m)
+			continue
+		}
+		if err := checkDuplicate(previous, m); err != nil {
+			return nil, fmt.Errorf("redlatch: LockAll: %w: locks %d and %d are both named %q, %w",
+				ErrInvalid, previous.positions[0], m.positions[0], m.Name(), err)
+		}
+		previous.positions = append(previous.positions, m.positions...)
+	}
+	return members, nil
+}
+
+func compareMembers(a, b *member) int {
+	return cmp.Or(cmp.Compare(a.lockType(), b.lockType()), cmp.Compare(a.Name(), b.Name()))
+}
+
+func (m *member) lockType() string {
+	if m.resource == nil {
+		return ""
+	}
+	return m.resource.Spec().Type
+}
+
+// checkDuplicate returns an error unless one lease can stand for two members with the same type and name.
+func checkDuplicate(a, b *member) error {
+	switch {
+	case a.resource == nil || !a.resource.SameLock(b.resource):
+		return errors.New("but are not known to be the same lock")
+	case a.lockType() == "semaphore":
+		return errors.New("and two callers could each hold one permit and wait for the other; use LockerN")
+	case a.resource.Spec().Mode != b.resource.Spec().Mode:
+		return errors.New("but a lock cannot be held for reading and writing at once")
+	}
+	return nil
 }

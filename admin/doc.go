@@ -1,14 +1,15 @@
-// Package admin is for operators: it lists the holders and the waiters of a lock, and revokes a lock that
-// its holder does not give back. Command redlatch does the same from a shell.
+// Package admin lets operators list the holders and waiters of a lock, and take a lock away from its holder.
+// The redlatch command does the same from a shell.
 //
-// Its functions take any lock of this module, as a [redlatch.Locker], and its nodes decide by majority.
+// Its functions accept any of this module's locks, and need replies from a majority of the lock's nodes.
+// Either side of a reader-writer lock stands for the whole lock.
 //
 //	state, err := admin.Inspect(ctx, locks.Mutex("report"))
+//	...
 //	for _, h := range state.Holders {
 //		fmt.Println(h.Label, "since", h.Since)
 //	}
 //
-// Three functions free a lock that somebody holds. [AskRelease] leaves the decision to the holder. After
-// [Revoke] the hold ends within Expiry, and two never have the lock. After [RevokeNow] the lock is free at
-// once, but two may have it for up to ExtensionCadence.
+// There are three ways to free a lock. [RequestRelease] leaves the decision to the holder. [Revoke] ends the
+// lease without ever allowing two holders. [RevokeNow] frees the lock at once, at the risk of two holders.
 package admin

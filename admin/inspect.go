@@ -3,171 +3,230 @@ package admin
 import (
 	"cmp"
 	"context"
-	"errors"
+	_ "embed"
 	"fmt"
 	"slices"
 	"strings"
 	"time"
 
-	"github.com/redlatch/redlatch"
-	"github.com/redlatch/redlatch/internal/engine"
-	"github.com/redlatch/redlatch/internal/script"
+	"github.com/redlatch/redlatch/core"
+	"github.com/redlatch/redlatch/internal/failure"
+	"github.com/redlatch/redlatch/internal/ids"
+	"github.com/redlatch/redlatch/internal/replies"
 )
 
-// Inspect returns the holders and the waiters of a lock, on both sides of a reader-writer lock. It
-// changes nothing. If no majority of the nodes has answered, the error is the [redlatch.NodeError] of each
-// node that failed, and ctx's error if that has ended. It is [redlatch.ErrClosed] if the provider is closed, and
-// [redlatch.ErrInvalid] for a third-party Locker.
-func Inspect(ctx context.Context, lock redlatch.Locker) (*State, error) {
-	l, err := beneath(lock)
+//go:embed lua/inspect.lua
+var inspectLua string
+
+// These prefixes match those in core/lua/prelude.lua.
+const (
+	reservedFor = "reserved:"
+	revokedFrom = "revoked:"
+	releasedBy  = "released:"
+)
+
+// Inspect returns the holders and waiters of a lock. It changes nothing.
+//
+// If no majority of the nodes replies, the error wraps a [core.NodeError] for each that failed. It wraps
+// [core.ErrInvalid] if lock is a custom Locker.
+func Inspect(ctx context.Context, lock core.Locker) (*State, error) {
+	resource, err := resourceOf(lock)
 	if err != nil {
 		return nil, err
 	}
-	v := &view{lock: l, holders: map[string]*holder{}, waiters: map[string]*Waiter{}}
-	for page, idle, more := 0, 0, true; more; page++ {
-		answers, err := l.Inspect(ctx, page)
-		if err != nil {
-			return nil, err
-		}
-		known := len(v.holders) + len(v.waiters)
-		more = v.add(answers, page == 0)
-		if idle++; len(v.holders)+len(v.waiters) > known {
-			idle = 0
-		}
-		if more && idle == maxIdle {
-			return nil, l.Failed(v.goesOn, fmt.Errorf("it has named nobody new in %d pages, and says that more follow", maxIdle))
+	results, err := resource.Run(ctx, core.RunRequest{Script: resource.Spec().Kind.Script(inspectLua)})
+	if err != nil {
+		return nil, err
+	}
+
+	s := &survey{resource: resource, now: time.Now(), holders: map[string]*sighting{}, waiters: map[string]*Waiter{}}
+	var failures []error
+	for i, result := range results {
+		if result.Err != nil {
+			failures = append(failures, result.Err)
+		} else if report, ok := parseReport(result.Value); !ok {
+			failures = append(failures, resource.Unexpected(i, result.Value))
+		} else {
+			s.add(report)
 		}
 	}
-	return v.state(), nil
-}
-
-// maxIdle is after how many pages without anybody new Inspect gives up. Waiters that have died, of which a page may be
-// full, are not told.
-const maxIdle = 32
-
-// beneath returns the lock beneath a Locker.
-func beneath(lock redlatch.Locker) (*engine.Lock, error) {
-	if l := engine.Beneath(lock); l != nil {
-		return l, nil
+	if s.replied < s.resource.Quorum() {
+		return nil, resource.Wrap(failure.Join(failures...))
 	}
-	return nil, fmt.Errorf("%w: a %T is no lock of this module", redlatch.ErrInvalid, lock)
+
+	state := s.state()
+	state.Err = failure.Join(failures...)
+	return state, nil
 }
 
-// A view is what the nodes have said so far.
-type view struct {
-	lock     *engine.Lock
-	answered int // nodes, to the last question
-	failures error
-	goesOn   int // the last node that had more to say
+func resourceOf(lock core.Locker) (*core.Resource, error) {
+	resource, ok := core.Innermost(lock).(*core.Resource)
+	if !ok {
+		return nil, fmt.Errorf("redlatch: %w: %T is not one of this module's locks", core.ErrInvalid, lock)
+	}
+	return resource, nil
+}
+
+// A report is one node's reply to lua/inspect.lua.
+type report struct {
+	serverTime, token, limit int64
+	holders                  []reportedHolder
+	waiters                  []reportedWaiter
+}
+
+type reportedHolder struct {
+	name                      string
+	millisLeft, slot, permits int64
+}
+
+type reportedWaiter struct {
+	id           string
+	millisWaited int64
+}
+
+func parseReport(value any) (r report, ok bool) {
+	var holders, waiters []any
+	ok = replies.Unpack(value, &r.serverTime, &r.token, &r.limit, &holders, &waiters)
+
+	r.holders = make([]reportedHolder, len(holders))
+	for i := range holders {
+		h := &r.holders[i]
+		ok = ok && replies.Unpack(holders[i], &h.name, &h.millisLeft, &h.slot, &h.permits)
+	}
+	r.waiters = make([]reportedWaiter, len(waiters))
+	for i := range waiters {
+		ok = ok && replies.Unpack(waiters[i], &r.waiters[i].id, &r.waiters[i].millisWaited)
+	}
+	return r, ok
+}
+
+// A survey combines the reports of the nodes.
+type survey struct {
+	resource *core.Resource
+	now      time.Time
+	replied  int
 	limit    int
-	holders  map[string]*holder
+	holders  map[string]*sighting
 	waiters  map[string]*Waiter
 }
 
-// A grant is a token, and when a node gave it, which the token tells by the clock of that node.
-type grant struct {
+// A sighting is what the nodes have reported about one holder.
+type sighting struct {
+	Holder
+	tokens   []issuedToken
+	expiries []time.Time
+}
+
+type issuedToken struct {
 	token int64
 	at    time.Time
 }
 
-// A holder is one on some nodes, and when the hold ends on each.
-type holder struct {
-	Holder
-	grants   []grant
-	ends     []time.Time
-	reserved int // on how many
-}
+func (s *survey) isSemaphore() bool { return s.resource.Spec().Type == "semaphore" }
 
-// add takes a page of what the nodes say, and reports whether another one may follow.
-func (v *view) add(answers []engine.Answer, first bool) (more bool) {
-	now := time.Now()
-	var failures []error
-	for i, a := range answers {
-		var page script.Inspected
-		if a.Err == nil {
-			if page, a.Err = a.Inspected(); a.Err != nil {
-				a.Err = v.lock.Failed(i, a.Err)
-			}
-		}
-		if a.Err != nil {
-			failures = append(failures, a.Err)
-			continue
-		}
-		if first {
-			v.limit = max(v.limit, int(page.Limit))
-		}
-		if page.More {
-			more, v.goesOn = true, i
-		}
-		for _, p := range page.Present {
-			if p.Waits {
-				v.waits(p, now)
-			} else {
-				v.holds(p, now, a.Time())
-			}
+func (s *survey) add(r report) {
+	s.replied++
+	s.limit = max(s.limit, int(r.limit))
+
+	for _, h := range r.holders {
+		if id, ok := strings.CutPrefix(h.name, reservedFor); ok {
+			s.waiter(id).Notified = true
+		} else {
+			s.addHolder(h, r)
 		}
 	}
-	v.answered, v.failures = len(answers)-len(failures), errors.Join(failures...)
-	return more
-}
-
-func (v *view) waits(p script.Present, now time.Time) {
-	w := v.waiters[p.ID]
-	if w == nil {
-		label, _ := ours(p.ID)
-		w = &Waiter{Ticket: p.ID, Label: label, Shared: p.Shared, Since: now}
-		v.waiters[p.ID] = w
-	}
-	w.Called = w.Called || p.Called
-	if since := now.Add(-p.Time); since.Before(w.Since) {
-		w.Since = since
+	for _, reported := range r.waiters {
+		w := s.waiter(reported.id)
+		if since := s.now.Add(-time.Duration(reported.millisWaited) * time.Millisecond); since.Before(w.Since) {
+			w.Since = since
+		}
 	}
 }
 
-func (v *view) holds(p script.Present, now time.Time, serverTime int64) {
-	owner, reserved := strings.CutPrefix(p.ID, "reserved ")
-	label, own := ours(owner)
-	h := v.holders[owner]
+func (s *survey) waiter(id string) *Waiter {
+	if s.waiters[id] == nil {
+		parts, _ := ids.Parse(id)
+		s.waiters[id] = &Waiter{ID: id, Label: parts.Label, Shared: parts.Mode == "read" || s.isSemaphore(), Since: s.now}
+	}
+	return s.waiters[id]
+}
+
+func (s *survey) addHolder(reported reportedHolder, r report) {
+	id, revoked := strings.CutPrefix(reported.name, revokedFrom)
+	id, released := strings.CutPrefix(id, releasedBy)
+
+	h := s.holders[id]
 	if h == nil {
-		h = &holder{Holder: Holder{Owner: owner, Label: label, Foreign: !own, Shared: p.Shared, Slot: p.Slot}}
-		v.holders[owner] = h
+		parts, ours := ids.Parse(id)
+		h = &sighting{Holder: Holder{ID: id, Label: parts.Label, Foreign: !ours, Shared: parts.Mode == "read"}}
+		h.Slot = int(reported.slot)
+		if s.isSemaphore() {
+			h.Permits = int(reported.permits)
+		}
+		s.holders[id] = h
 	}
+
 	h.Nodes++
-	if reserved && (own || !p.Shared) { // the end of a foreign permit may look like a reserved one's
-		h.reserved++
+	h.Revoked, h.Released = h.Revoked || revoked, h.Released || released
+	if reported.millisLeft >= 0 {
+		h.expiries = append(h.expiries, s.now.Add(time.Duration(reported.millisLeft)*time.Millisecond))
 	}
-	h.grants = append(h.grants, grant{p.Token, now.Add(time.Duration(p.Token-serverTime) * time.Microsecond)})
-	if p.Time >= 0 {
-		h.ends = append(h.ends, now.Add(p.Time))
+
+	// A node's last token belongs to its holder only if there cannot be another. Tokens follow the node's
+	// clock, so they also tell when the lock was granted.
+	if isExclusive := !h.Shared && !s.isSemaphore(); isExclusive && !h.Foreign && r.token > 0 {
+		age := max(time.Duration(r.serverTime-r.token)*time.Microsecond, 0)
+		h.tokens = append(h.tokens, issuedToken{r.token, s.now.Add(-age)})
 	}
 }
 
-// state judges what the nodes have said.
-func (v *view) state() *State {
-	nodes := v.lock.Nodes()
-	quorum := nodes/2 + 1
-	s := &State{Name: v.lock.Name, Type: v.lock.Named, Limit: v.limit, Nodes: v.answered, Err: v.failures}
-	for _, h := range v.holders {
-		slices.SortFunc(h.ends, func(a, b time.Time) int { return b.Compare(a) })
-		if len(h.ends) > 0 {
-			h.Until = h.ends[min(len(h.ends), quorum)-1]
-		}
-		// A majority has the holder's token. A node that granted late may have a higher one.
-		slices.SortFunc(h.grants, func(a, b grant) int { return cmp.Compare(b.token, a.token) })
-		if g := h.grants[min(len(h.grants), quorum)-1]; g.token > 0 {
-			h.Token, h.Since = g.token, g.at
-		}
-		h.Reserved = nodes-h.reserved < quorum
-		h.Holds = h.Nodes+nodes-v.answered >= quorum
-		s.Held = s.Held || h.Holds
-		s.Holders = append(s.Holders, h.Holder)
+func (s *survey) state() *State {
+	state := &State{Name: s.resource.Name(), Type: s.resource.Spec().Type, Limit: s.limit, Nodes: s.replied}
+
+	for _, h := range s.holders {
+		holder := s.summarize(h)
+		state.Held = state.Held || holder.HasQuorum
+		state.Holders = append(state.Holders, holder)
 	}
-	slices.SortFunc(s.Holders, func(a, b Holder) int {
-		return cmp.Or(cmp.Compare(b.Nodes, a.Nodes), cmp.Compare(a.Slot, b.Slot), a.Until.Compare(b.Until), cmp.Compare(a.Owner, b.Owner))
+	slices.SortFunc(state.Holders, func(a, b Holder) int {
+		return cmp.Or(cmp.Compare(b.Nodes, a.Nodes), cmp.Compare(a.Slot, b.Slot), a.Until.Compare(b.Until), cmp.Compare(a.ID, b.ID))
 	})
-	for _, w := range v.waiters {
-		s.Line = append(s.Line, *w)
+
+	for id, w := range s.waiters {
+		// A holder waits on the nodes that it lacks, but is no waiter for that.
+		if h := s.holders[id]; h == nil || h.Nodes < s.resource.Quorum() {
+			state.Waiters = append(state.Waiters, *w)
+		}
 	}
-	slices.SortFunc(s.Line, func(a, b Waiter) int { return cmp.Or(a.Since.Compare(b.Since), cmp.Compare(a.Ticket, b.Ticket)) })
-	return s
+	slices.SortFunc(state.Waiters, func(a, b Waiter) int {
+		return cmp.Or(cmp.Compare(rank(a), rank(b)), a.Since.Compare(b.Since), cmp.Compare(a.ID, b.ID))
+	})
+	return state
+}
+
+// rank puts the waiters whose turn has come first.
+func rank(w Waiter) int {
+	if w.Notified {
+		return 0
+	}
+	return 1
+}
+
+// summarize reduces what the nodes have reported about a holder to what is true of a majority.
+func (s *survey) summarize(h *sighting) Holder {
+	silentNodes := s.resource.NumNodes() - s.replied
+	h.HasQuorum = h.Nodes+silentNodes >= s.resource.Quorum()
+
+	if len(h.expiries) > 0 {
+		slices.SortFunc(h.expiries, func(a, b time.Time) int { return b.Compare(a) })
+		h.Until = h.expiries[min(len(h.expiries), s.resource.Quorum())-1]
+	}
+
+	// A majority has the holder's token. A node that granted the lock late may have a higher one.
+	if len(h.tokens) > 0 {
+		slices.SortFunc(h.tokens, func(a, b issuedToken) int { return cmp.Compare(b.token, a.token) })
+		issued := h.tokens[min(len(h.tokens), s.resource.Quorum())-1]
+		h.Token, h.Since = issued.token, issued.at
+	}
+	return h.Holder
 }

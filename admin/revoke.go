@@ -2,46 +2,77 @@ package admin
 
 import (
 	"context"
+	_ "embed"
+	"fmt"
+	"slices"
 
-	"github.com/redlatch/redlatch"
+	"github.com/redlatch/redlatch/core"
 )
 
-// AskRelease asks the holders of the lock, on both sides of a reader-writer lock, to give it back. It
-// reaches holders that use [redlatch.Lease.Asked], and they decide what to do. If no majority of the nodes
-// took the message, the error is the [redlatch.NodeError] of each that failed.
-func AskRelease(ctx context.Context, lock redlatch.Locker) error {
-	l, err := beneath(lock)
+//go:embed lua/revoke.lua
+var revokeLua string
+
+// RequestRelease asks the holders of a lock to release it. The request reaches holders that use
+// [core.Lease.ReleaseRequested], and they decide what to do. Errors are as for [Inspect].
+func RequestRelease(ctx context.Context, lock core.Locker) error {
+	resource, err := resourceOf(lock)
 	if err != nil {
 		return err
 	}
-	return l.Ask(ctx)
+	state, err := Inspect(ctx, resource)
+	if err != nil {
+		return err
+	}
+
+	holderIDs := make([]string, len(state.Holders))
+	for i, holder := range state.Holders {
+		holderIDs[i] = holder.ID
+	}
+	return resource.RequestRelease(ctx, holderIDs...)
 }
 
-// Revoke takes the lock from a holder, given its [Holder].Owner. For a reader, give Revoke the lock's
-// RLocker. There are never two holders: the lock is free when this one has released it, or after Expiry. The
-// holder's context ends with [redlatch.ErrRevoked] at its next extension, or at once if it uses
-// [redlatch.Lease.Asked]. Goroutines of one process that hand a lock on to each other have one owner, and lose the
-// lock together.
+// Revoke takes a lock away from the holder with the given [Holder].ID. There are never two holders, because
+// the lock becomes free only when the revoked holder releases it, or when it would have expired.
 //
-// The error is [redlatch.ErrReleased] if that owner does not have the lock, and [redlatch.ErrInvalid] if owner is
-// empty. If no majority of the nodes has answered, it is the [redlatch.NodeError] of each that failed: the holder may
-// go on then, and you may call Revoke again. Revoke also works on other libraries' mutexes, but not on semaphore
-// permits that they extend.
-func Revoke(ctx context.Context, lock redlatch.Locker, owner string) error {
-	return revoke(ctx, lock, owner, false)
+// The holder's context ends with [core.ErrRevoked] at its next extension, or at once if it uses
+// [core.Lease.ReleaseRequested]. Revoke also works on the mutexes of other libraries.
+//
+// The error wraps [core.ErrReleased] if id does not hold the lock, and [core.ErrInvalid] if id is empty. If no
+// majority of the nodes replies, the holder may or may not have been revoked, and Revoke can be called again.
+func Revoke(ctx context.Context, lock core.Locker, id string) error {
+	return revoke(ctx, lock, id, false)
 }
 
-// RevokeNow is like [Revoke], but the lock is free at once, and goes to the next waiter. The holder finds out at
-// its next extension, unless it uses [redlatch.Lease.Asked]. So two may have the lock for up to ExtensionCadence, and
-// only fencing tokens can stop the first one's writes. The cause of its lease's context is [redlatch.ErrLost] alone.
-func RevokeNow(ctx context.Context, lock redlatch.Locker, owner string) error {
-	return revoke(ctx, lock, owner, true)
+// RevokeNow is like [Revoke], but passes the lock to the next waiter at once. Until the revoked holder finds
+// out, which takes up to Options.ExtensionCadence, there are two holders, and only fencing tokens can stop its
+// writes. The cause of its context wraps [core.ErrLost], but not ErrRevoked.
+func RevokeNow(ctx context.Context, lock core.Locker, id string) error {
+	return revoke(ctx, lock, id, true)
 }
 
-func revoke(ctx context.Context, lock redlatch.Locker, owner string, now bool) error {
-	l, err := beneath(lock)
+func revoke(ctx context.Context, lock core.Locker, id string, freeAtOnce bool) error {
+	resource, err := resourceOf(lock)
 	if err != nil {
 		return err
 	}
-	return l.Revoke(ctx, owner, now)
+	if id == "" {
+		return resource.Wrap(fmt.Errorf("%w: the ID to revoke is empty", core.ErrInvalid))
+	}
+
+	args := []string{id, "0"}
+	if freeAtOnce {
+		args[1] = "1"
+	}
+	results, err := resource.Run(ctx, core.RunRequest{Script: resource.Spec().Kind.Script(revokeLua), Args: args, Replicate: true})
+	if err != nil {
+		return err
+	}
+
+	wasHolder := func(r core.Result) bool { return r.Value == any(int64(core.OK)) || r.Repeated }
+	if !slices.ContainsFunc(results, wasHolder) {
+		return resource.Wrap(fmt.Errorf("%w: %q does not hold the lock", core.ErrReleased, id))
+	}
+
+	_ = resource.RequestCheck(ctx, id) // otherwise the holder finds out at its next extension
+	return nil
 }

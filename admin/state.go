@@ -1,67 +1,56 @@
 package admin
 
-import (
-	"strings"
-	"time"
-)
+import "time"
 
-// A State has the holders and the waiters of a lock, at about one moment.
+// A State is a snapshot of a lock's holders and waiters.
 type State struct {
 	Name string `json:"name"`
 	Type string `json:"type"` // "mutex", "rw" or "semaphore"
 
-	// Held says that somebody has the lock on a majority of the nodes, or may have it, since some
-	// nodes have not answered. A semaphore is held if a permit is; others may be free: see Limit.
+	// Held reports whether any holder has a quorum. A semaphore may still have free permits.
 	Held bool `json:"held"`
 
-	Holders []Holder `json:"holders"`        // on any node, the holder with the most nodes first
-	Line    []Waiter `json:"line"`           // the waiters, in order
-	Limit   int      `json:"limit,omitzero"` // of a semaphore: the last permit was taken under it; 0: not known, or another kind of lock
+	Holders []Holder `json:"holders"`        // on any node, those with the most nodes first
+	Waiters []Waiter `json:"waiters"`        // in the order of their arrival
+	Limit   int      `json:"limit,omitzero"` // the limit under which a semaphore's latest permit was granted
 
-	Nodes int   `json:"nodes"` // how many of the lock's nodes have answered: a majority
-	Err   error `json:"-"`     // the failures of the others, joined; nil: all have
+	Nodes int   `json:"nodes"` // how many nodes replied; at least a majority
+	Err   error `json:"-"`     // the failures of the other nodes, or nil
 }
 
-// A Holder has a lock, or some of its nodes.
+// A Holder is an ID that has the lock on at least one node.
 type Holder struct {
-	Owner   string `json:"owner"`            // as it stands on the nodes; see [Revoke]
-	Label   string `json:"label,omitzero"`   // Options.Label of the holder; "": it has none, or is foreign
-	Foreign bool   `json:"foreign,omitzero"` // another library's, or another program's: only Owner, Until and Nodes are known
-	Shared  bool   `json:"shared,omitzero"`  // a reader
-	// Reserved says that the lease is over, but nobody else gets the lock before Until: it was revoked, or
-	// released before the time of HoldAtLeast had passed.
-	Reserved bool `json:"reserved,omitzero"`
+	ID      string `json:"id"`               // as stored on the nodes; pass it to [Revoke]
+	Label   string `json:"label,omitzero"`   // the holder's Options.Label
+	Foreign bool   `json:"foreign,omitzero"` // it belongs to another library, so little is known about it
+	Shared  bool   `json:"shared,omitzero"`  // it is a reader
 
-	Slot  int       `json:"slot"`           // of a semaphore's permit; -1: none
-	Token int64     `json:"token,omitzero"` // its fencing token; 0: none, or not known. If goroutines of one process share a hold, some leases have lower ones
-	Since time.Time `json:"since,omitzero"` // when it was acquired, which the token tells; zero: not known
-	Until time.Time `json:"until,omitzero"` // when the hold ends unless it is extended; zero: it has no end
+	// Revoked and Released report that the lease is over, although the lock is not free yet. A revoked lease
+	// keeps others out until it is released or expires, and a released one until its minimum hold time ends.
+	Revoked  bool `json:"revoked,omitzero"`
+	Released bool `json:"released,omitzero"`
 
-	Nodes int `json:"nodes"` // on how many nodes it was found
-	// Holds says that it has the lock: it is on a majority of the nodes, or may be, since some have not answered.
-	// false: it is about to get the lock or has given it up, or a node that was away has kept what is over.
-	Holds bool `json:"holds"`
+	Permits int `json:"permits,omitzero"` // how many of a semaphore's permits it has
+	Slot    int `json:"slot"`             // its slot in a semaphore, or -1
+
+	// Token is the fencing token of a mutex's or writer's holder. While goroutines of one process pass the
+	// lock to each other, it is the highest that any of their leases can have.
+	Token int64     `json:"token,omitzero"`
+	Since time.Time `json:"since,omitzero"` // when Token was issued; zero if there is none
+	Until time.Time `json:"until,omitzero"` // when it expires unless it is extended; zero if it never does
+
+	Nodes int `json:"nodes"` // how many nodes have it
+
+	// HasQuorum reports that a majority of the nodes has it, or may have if some did not reply. Otherwise it
+	// is an attempt in progress, or a leftover on a node that missed its release.
+	HasQuorum bool `json:"has_quorum"`
 }
 
-// A Waiter is a process that waits for a lock: one for all of its goroutines.
+// A Waiter is an entry in a lock's queue. One entry may stand for many goroutines of a process.
 type Waiter struct {
-	Ticket string    `json:"ticket"`
-	Label  string    `json:"label,omitzero"`  // Options.Label
-	Shared bool      `json:"shared,omitzero"` // wants to be a reader, or a permit
-	Called bool      `json:"called,omitzero"` // it is its turn, and it has a moment to come
-	Since  time.Time `json:"since"`
-}
-
-// ours splits an id of this module into its random part and the label.
-func ours(id string) (label string, is bool) {
-	if len(id) < 32 || strings.Trim(id[:32], "0123456789abcdef") != "" {
-		return "", false
-	}
-	if len(id) == 32 {
-		return "", true
-	}
-	if id[32] != ':' {
-		return "", false
-	}
-	return id[33:], true
+	ID       string    `json:"id"`
+	Label    string    `json:"label,omitzero"`    // the waiter's Options.Label
+	Shared   bool      `json:"shared,omitzero"`   // it wants a read lock or a semaphore's permits
+	Notified bool      `json:"notified,omitzero"` // its turn has come, and the lock is reserved for it
+	Since    time.Time `json:"since"`
 }

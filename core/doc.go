@@ -1,5 +1,28 @@
-// Package core holds what the author of an adapter names: the [Scripter] that binds a Redis client, what it may
-// implement beside it, and the errors that it returns.
+// Package core is the client-agnostic layer on which the locks are built. Most programs use it
+// through package redlatch, which has aliases for the types they need.
 //
-// Programs that take locks use package redlatch instead.
+// # For users
+//
+// A [Client] groups the Redis nodes and is configured by [Options]. Packages redlock and semaphore
+// create locks from it. Each lock is a [Locker], and acquiring one yields a [Lease].
+//
+// # For authors of adapters
+//
+// An adapter binds a Redis client by implementing [Scripter], and optionally [Pipeliner] and
+// [Subscriber]. It only translates calls and errors. Batching, timeouts, retries and checks on
+// subscriptions happen here, for every adapter alike.
+//
+// # For authors of locks
+//
+// A kind of lock has two parts. Its [Kind] is a few Lua functions that say who may hold it at the
+// same time on one node. Its [Algorithm] decides what the replies of the nodes add up to, and
+// obtains those replies through an [Acquisition]. A [Resource] ties both to a name and adds
+// everything else: queuing, extension, events and errors. Package semaphore is a short example.
+// This part of the API may change in any minor version.
+//
+// # Reading the code
+//
+// A call of Lock passes through resource.go, localqueue.go, delegate.go, the algorithm,
+// acquisition.go, node.go, batcher.go and batch.go to lua/acquire.lua. Then held.go keeps the lock
+// alive, and release.go ends it.
 package core

@@ -9,8 +9,9 @@ import (
 
 	"github.com/redlatch/redlatch"
 	"github.com/redlatch/redlatch/admin"
-	"github.com/redlatch/redlatch/internal/engine"
-	"github.com/redlatch/redlatch/internal/random"
+	"github.com/redlatch/redlatch/core"
+	"github.com/redlatch/redlatch/internal/backoff"
+	"github.com/redlatch/redlatch/internal/solo"
 )
 
 // Run stands for election until ctx ends or lead fails, and returns lead's error or nil. Whenever this process becomes the
@@ -56,7 +57,7 @@ func Run(ctx context.Context, office redlatch.Locker, lead func(ctx context.Cont
 			return err
 		}
 		select {
-		case <-time.After(random.Around(pause)):
+		case <-time.After(backoff.Jitter(pause)):
 		case <-ctx.Done():
 			return nil
 		}
@@ -74,15 +75,19 @@ const (
 type termed struct{ redlatch.Locker }
 
 func (t termed) Lock(ctx context.Context) (*redlatch.Lease, error) {
-	return t.Locker.Lock(engine.Apart(ctx))
+	lease, err := t.Locker.Lock(solo.Request(ctx))
+	if err == nil {
+		lease.Token() // others read it from the nodes, which remember only tokens that have been read
+	}
+	return lease, err
 }
 
 func (t termed) Unwrap() redlatch.Locker { return t.Locker }
 
 // forOne returns the error for a lock that does not elect one.
 func forOne(office redlatch.Locker) error {
-	if lock := engine.Beneath(office); lock != nil && (lock.Shared || lock.Permits > 1) {
-		return fmt.Errorf("%w: %s %q may be held by several at a time, and a leader is one", redlatch.ErrInvalid, lock.Named, office.Name())
+	if lock, ok := core.Innermost(office).(*core.Resource); ok && lock.Spec().Capacity >= 2*lock.Spec().Weight {
+		return fmt.Errorf("%w: %s %q may be held by several at a time, and a leader is one", redlatch.ErrInvalid, lock.Spec().Type, office.Name())
 	}
 	return nil
 }
@@ -97,7 +102,7 @@ type Term struct {
 // Current returns the present term; nil: nobody leads. It returns the errors of [admin.Inspect].
 func Current(ctx context.Context, office redlatch.Locker) (*Term, error) {
 	state, err := admin.Inspect(ctx, office)
-	if err != nil || !state.Held || len(state.Holders) == 0 || state.Holders[0].Reserved {
+	if err != nil || !state.Held || len(state.Holders) == 0 || state.Holders[0].Revoked || state.Holders[0].Released {
 		return nil, err
 	}
 	leader := state.Holders[0]

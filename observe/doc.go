@@ -1,17 +1,29 @@
-// Package observe tells a program what its locks go through: which calls wait, for how long, which node
-// fails, why a lease was lost. [redlatch.Options].Observer is a function that gets each [Event].
-// [Log] makes such a function for a log, and module otel one for traces and metrics.
+// Package observe reports what a program's locks are doing: which calls wait and for how long, which
+// nodes fail, and why a lease was lost.
+//
+// An observer is a function that receives each [Event]. [Log] returns one that writes to a log, the
+// otel module provides one for traces and metrics, and [Combine] joins several:
 //
 //	locks, err := redlatch.New(&redlatch.Options{Observer: observe.Log(slog.Default())}, nodes...)
 //
-// An observer runs in a goroutine of its own. It gets one event at a time, in order, about a
-// millisecond after it happened. So no lock waits for an observer that is slow or stuck. A panic in
-// it costs the event, and the first one is written to [slog.Default].
+// The observer runs on its own goroutine and receives events one at a time, in order, about a
+// millisecond after they happen. A slow or stuck observer therefore never delays a lock. If it
+// panics, it misses that event, and the first panic is logged to [slog.Default].
 //
-// Up to 16,384 events wait for a slow observer. After that new ones are left out, and [Missed] says
-// how many. But an observer that was told of the begin of a wait, of a lease or of a node's failure
-// is always told of its end. A provider's Close returns when the observer has got everything, or
-// after Expiry - MinValidity.
-//
-// [redlatch.Options]: https://pkg.go.dev/github.com/redlatch/redlatch#Options
+// Up to 16,384 events are queued for a slow observer. Further events are discarded and counted in a
+// [Dropped] event. An observer that has seen the start of a wait, a lease or a node's outage always
+// sees its end. Closing the provider waits for the observer, for at most Options.Timeout.
 package observe
+
+// Combine returns an observer that passes each event to all of the given observers, in order. It
+// skips nil observers. If one panics, the others still receive the event.
+func Combine(observers ...func(Event)) func(Event) {
+	return func(e Event) {
+		// Deferred calls run even if an earlier one panics, and in reverse order.
+		for i := len(observers) - 1; i >= 0; i-- {
+			if observers[i] != nil {
+				defer observers[i](e)
+			}
+		}
+	}
+}

@@ -5,106 +5,113 @@ import (
 	"time"
 )
 
-// An Event has happened to a call, a lease or a node. Each [Kind] lists the fields that it sets. Later
-// versions may add kinds and fields, so an observer should ignore kinds that it does not know.
+// An Event is something that happened to a call, a lease or a node. Each [Kind] lists the fields that
+// it sets. Later versions may add kinds and fields, so an observer should ignore unknown kinds.
 type Event struct {
 	Kind Kind
 	Time time.Time
 
-	// Context has the values of the context that was given to Lock, for traces, and never ends.
-	// nil: the event is about a node and no lock.
+	// Context has the values of the context that was passed to Lock, for tracing. It is never
+	// canceled. It is nil if the event does not belong to a particular call.
 	Context context.Context
 
-	Lock   string // the name of the lock
-	Type   string // of the lock: "mutex", "rw" or "semaphore"
-	Shared bool   // the reader side of an "rw"
-	Owner  string // of the lease, as the nodes have it: 32 hexadecimal digits, a colon, the label
-	Token  int64  // the lease's fencing token; 0: it has none
+	Lock   string // the lock's name
+	Type   string // the lock's type: "mutex", "rw" or "semaphore"
+	Shared bool   // whether this is the read side of an "rw" lock
+	ID     string // the ID under which the nodes store the lease
+	Token  int64  // the lease's fencing token, or 0 if it has none
 
-	Node int    // the index of the node among those given to the constructor; -1: no one node
-	Addr string // where that node is, if that is known
+	Node int    // the node's index in the order passed to the constructor, or -1
+	Addr string // the node's address, if known
 
-	Err    error  // what failed
-	Reason Reason // why, in a word
-	Count  int    // of [Missed]: how many
+	Err    error
+	Reason Reason
+	Count  int // how many events were [Dropped]
 
-	Took   time.Duration // how long the call took, the lease was held, the node was lost
-	Waited time.Duration // of a call that [Waits]: since then. 0: it did not wait
-	Left   time.Duration // the validity that is left, or was
-	Place  int           // in line, from 1
+	Took     time.Duration // how long the call took, the lease was held or the node was down
+	Waited   time.Duration // the time since the call's [Waiting] event, or 0 if there was none
+	Validity time.Duration // how long the lease remains valid without another extension
+	Position int           // the position in the lock's queue, starting at 1
 }
 
-// A Kind says what has happened.
+// A Kind says what happened.
 type Kind string
 
-// A call of Lock goes from Waits, if others stand in its way, to Acquired or Refused. TryLock
-// does not wait.
+// Every call of Lock or TryLock ends with Acquired or NotAcquired.
 const (
-	// Waits: others have the lock, or come first.
-	Waits Kind = "waits"
-	// Place: the waiter has another place in line. Place.
-	Place Kind = "place"
-	// Called: it is the waiter's turn.
-	Called Kind = "called"
-	// Acquired: the call returns a lease. Took, Waited, Owner, Token, and Left: its validity.
+	// Waiting means that the call has to wait for other holders or waiters.
+	Waiting Kind = "waiting"
+	// Moved means that the call's position in the queue has changed. It sets Position.
+	Moved Kind = "moved"
+	// Notified means that a node has woken the waiting call, usually because its turn has come.
+	Notified Kind = "notified"
+	// Acquired means that the call returns a lease. It sets Took, Waited, ID, Token and Validity.
 	Acquired Kind = "acquired"
-	// Refused: the call returns without one. Took, Waited, Err, and Reason: Others, Outage,
-	// Cancelled, Closed, Invalid or Deadlock.
-	Refused Kind = "refused"
+	// NotAcquired means that the call returns an error. It sets Took, Waited, Err and Reason.
+	NotAcquired Kind = "not acquired"
 )
 
-// A lease goes from Acquired to Released or Lost.
+// Every lease ends with Released or Lost. All these events set ID.
 const (
-	// Extended: a majority has confirmed the lease anew. Left is what was left before.
+	// Extended means that a quorum has renewed the lease. Validity is what was left beforehand.
 	Extended Kind = "extended"
-	// NotExtended: a node did not extend the lease. There is one event, however often the node is
-	// asked until it has. Node, Addr, Err, Left.
-	NotExtended Kind = "not extended"
-	// Repaired: the lease was put back on a node that had lost it. Node, Addr.
+	// ExtensionFailed means that one node failed to renew the lease. It is emitted once per node
+	// and extension, however often that is retried. It sets Node, Addr and Err.
+	ExtensionFailed Kind = "extension failed"
+	// Repaired means that the lock was restored on a node that lacked it. It sets Node and Addr.
 	Repaired Kind = "repaired"
-	// Asked: somebody asks the holder to give the lock back; see Lease.Asked.
-	Asked Kind = "asked"
-	// Released: the holder has given the lease back. Took. Reason is Closed if the provider was
-	// closed.
+	// ReleaseRequested means that an operator has asked the holder to release the lock.
+	ReleaseRequested Kind = "release requested"
+	// Released means that the holder has released the lease. It sets Took. Err is set if the nodes
+	// did not confirm the release, which is then retried in the background. Reason is [Closed] or
+	// [Expired] if the lease ended for that reason instead.
 	Released Kind = "released"
-	// Lost: exclusivity could no longer be guaranteed. Took, Err, and Reason: Deadline, Clock,
-	// Majority, Revoked or Overdue.
+	// Lost means that mutual exclusion could no longer be guaranteed. It sets Took, Err and Reason.
 	Lost Kind = "lost"
-	// Abandoned: a lease, an attempt or a waiter is over, but could not be removed from a node, and
-	// ends there by its TTL. Until then others may have to wait for it. Node, Addr, Err.
+	// Abandoned means that the library has stopped trying to release a lease or an unsuccessful
+	// attempt on one node, where it expires by its TTL. It sets Node, Addr and Err.
 	Abandoned Kind = "abandoned"
 )
 
-// What happens to a node. The locks send nothing to find out: without calls there are no such events.
+// These events describe nodes, and set Node and Addr. They are based on the calls that locks make,
+// so a process that uses no locks sees none.
 const (
-	// NodeLost: the node did not answer the last call, or with an error. Node, Addr, Err.
-	NodeLost Kind = "node lost"
-	// NodeFound: it answers again. Node, Addr, Took.
-	NodeFound Kind = "node found"
-	// Subscribed: messages from the node reach this process. Node, Addr.
+	// NodeDown means that the node has stopped replying, or replies with errors. It sets Err.
+	NodeDown Kind = "node down"
+	// NodeUp means that the node works again. It sets Took.
+	NodeUp Kind = "node up"
+	// Subscribed means that the node can notify this process's waiters.
 	Subscribed Kind = "subscribed"
-	// Unsubscribed: they do not, and waiters poll. There is one event until they do again. Node, Addr,
-	// Err; no Err: nobody waits any more.
+	// Unsubscribed means that it cannot, so waiters poll. Err is nil if the subscription was closed
+	// because nothing needed it.
 	Unsubscribed Kind = "unsubscribed"
 )
 
-// Missed says that the observer was too slow, and Count events were left out.
-const Missed Kind = "missed"
+// Dropped means that the observer was too slow, and Count events were discarded.
+const Dropped Kind = "dropped"
 
-// A Reason says why a call was refused, or a lease has ended.
+// A Reason says why a call failed or a lease ended.
 type Reason string
 
+// The reasons for [NotAcquired].
 const (
-	Others    Reason = "others"    // others have the lock, or come first: ErrNotAcquired
-	Outage    Reason = "outage"    // nodes failed, and nobody could say: NodeError
-	Cancelled Reason = "cancelled" // the call's context ended before anything was known
-	Closed    Reason = "closed"    // the provider was closed: ErrClosed
-	Invalid   Reason = "invalid"   // ErrInvalid
-	Deadlock  Reason = "deadlock"  // ErrDeadlock
-
-	Deadline Reason = "deadline" // no majority confirmed an extension before the lease's deadline
-	Clock    Reason = "clock"    // the wall clock passed the deadline first: the machine was suspended, or the clock was set
-	Majority Reason = "majority" // a majority of the nodes does not have the lease any more
-	Revoked  Reason = "revoked"  // an operator has revoked it
-	Overdue  Reason = "overdue"  // it was held for as long as it may be: HoldAtMost
+	Contended Reason = "contended" // another client holds the lock or is ahead in the queue
+	Outage    Reason = "outage"    // too many nodes failed or did not reply
+	Canceled  Reason = "canceled"  // the context had ended before the nodes were asked
+	Closed    Reason = "closed"    // the provider was closed; also a reason for Released
+	Invalid   Reason = "invalid"   // the error wraps ErrInvalid
+	Deadlock  Reason = "deadlock"  // the error wraps ErrDeadlock
 )
+
+// The reasons for [Lost].
+const (
+	Deadline Reason = "deadline" // no quorum confirmed an extension in time
+	Clock    Reason = "clock"    // the machine was suspended, or its clock was set forward
+	Missing  Reason = "missing"  // too many nodes no longer have the lock
+	Revoked  Reason = "revoked"  // an operator revoked the lease
+	Overdue  Reason = "overdue"  // the lease reached its maximum hold time
+)
+
+// Expired is the reason for [Released] when a fixed TTL has run out. Programs often intend that, so
+// it is not reported as a loss.
+const Expired Reason = "expired"

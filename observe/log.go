@@ -1,6 +1,7 @@
 package observe
 
 import (
+	"cmp"
 	"context"
 	"log/slog"
 	"strconv"
@@ -10,165 +11,170 @@ import (
 	"github.com/redlatch/redlatch/internal/failure"
 )
 
-// Log returns an observer that writes to a log; nil: to slog.Default. It warns of a lost node, a lost
-// lease, a subscription that the server refuses, and missed events. At level Info are nodes that answer
-// again, and calls that have waited for 10 s or longer. Everything else is at level Debug.
+const (
+	burstSize    = 5                // similar events that are logged before throttling starts
+	burstPeriod  = 10 * time.Second // how often a throttled event is logged
+	longWaitTime = 10 * time.Second // a call that has waited this long is logged at level Info
+)
+
+// Log returns an observer that writes to logger, or to [slog.Default] if logger is nil.
 //
-// A thousand leases that are lost together do not flood the log. Log writes the first 5 events of a kind, or of
-// a node. While more come, it writes the last one every 10 seconds, with the number of the others as "more".
-func Log(to *slog.Logger) func(Event) {
-	l := &logger{to: to, alike: map[string]*crowd{}}
+// A node going down, a lost lease, a failed release, a subscription that the server refuses and
+// dropped events are logged at level Warn. A node recovering and a call that waited for 10 s or more
+// are logged at level Info. Everything else is logged at level Debug.
+//
+// Losing a thousand leases at once does not flood the log. After five similar events, Log writes only
+// the latest one every 10 s, with the number that it skipped as the attribute "skipped".
+func Log(logger *slog.Logger) func(Event) {
+	l := &eventLogger{target: logger, bursts: map[string]*burst{}}
 	return l.observe
 }
 
-const (
-	atOnce = 5
-	period = 10 * time.Second
-	long   = 10 * time.Second // for a call to wait
-)
+type eventLogger struct {
+	target *slog.Logger // nil for the default logger at the time of each event
 
-type logger struct {
-	to *slog.Logger
-
-	mu    sync.Mutex
-	alike map[string]*crowd
+	mu     sync.Mutex
+	bursts map[string]*burst // by Event.burstKey
 }
 
-// A crowd is what has come of one sort since a moment that is no longer ago than a period.
-type crowd struct {
-	written int
-	last    *Event // that was not written; nil: all were
-	more    int    // before that
+// A burst is a run of similar events.
+type burst struct {
+	logged  int
+	latest  *Event // the latest event that has not been logged
+	skipped int    // events before latest that will never be logged
 }
 
-func (l *logger) observe(e Event) {
-	if !l.waits(e) {
+func (l *eventLogger) logger() *slog.Logger { return cmp.Or(l.target, slog.Default()) }
+
+func (l *eventLogger) observe(e Event) {
+	if l.logger().Enabled(e.context(), e.level()) && !l.throttle(e) {
 		l.write(e, 0)
 	}
 }
 
-// sort returns what an event is counted with; "": it is not counted, but written each time.
-func (e *Event) sort() string {
-	switch e.Kind {
-	case NodeLost, NodeFound:
-		return "node " + strconv.Itoa(e.Node) + e.Addr
-	case Lost, Missed:
-		return string(e.Kind)
-	case Acquired, Refused:
-		if e.Waited >= long {
-			return "wait for " + e.Type + " " + e.Lock
-		}
-	case Unsubscribed:
-		return "subscription " + strconv.Itoa(e.Node) + e.Addr
-	}
-	return ""
-}
-
-// waits reports whether an event is not to be written now, and keeps it then.
-func (l *logger) waits(e Event) bool {
-	sort := e.sort()
-	if sort == "" || !l.logger().Enabled(context.Background(), e.level()) {
+// throttle reports whether e is part of a burst and must not be logged now.
+func (l *eventLogger) throttle(e Event) bool {
+	key := e.burstKey()
+	if key == "" {
 		return false
 	}
+
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	c := l.alike[sort]
-	if c == nil {
-		c = &crowd{}
-		l.alike[sort] = c
-		time.AfterFunc(period, func() { l.over(sort, c) })
+	b := l.bursts[key]
+	if b == nil {
+		b = &burst{}
+		l.bursts[key] = b
+		time.AfterFunc(burstPeriod, func() { l.endPeriod(key, b) })
 	}
-	if c.written < atOnce {
-		c.written++
+	if b.logged < burstSize {
+		b.logged++
 		return false
 	}
-	if c.last != nil {
-		c.more++
+	if b.latest != nil {
+		b.skipped++
 	}
-	c.last = &e
+	b.latest = &e
 	return true
 }
 
-// over writes what has come last within a period that is over. While there is such a thing, another
-// period follows.
-func (l *logger) over(sort string, c *crowd) {
+// endPeriod logs the latest throttled event of a burst. If there is none, the burst is over.
+func (l *eventLogger) endPeriod(key string, b *burst) {
 	l.mu.Lock()
-	last, more := c.last, c.more
-	c.last, c.more = nil, 0
-	if last == nil {
-		delete(l.alike, sort)
+	latest, skipped := b.latest, b.skipped
+	b.latest, b.skipped = nil, 0
+	if latest == nil {
+		delete(l.bursts, key)
 	} else {
-		time.AfterFunc(period, func() { l.over(sort, c) })
+		time.AfterFunc(burstPeriod, func() { l.endPeriod(key, b) })
 	}
 	l.mu.Unlock()
-	if last != nil {
-		l.write(*last, more)
+
+	if latest != nil {
+		l.write(*latest, skipped)
 	}
 }
 
-func (l *logger) logger() *slog.Logger {
-	if l.to == nil {
-		return slog.Default()
-	}
-	return l.to
-}
-
-// level says whom an event concerns.
-func (e *Event) level() slog.Level {
+// burstKey returns the same string for similar events, or "" for events that are never throttled.
+func (e *Event) burstKey() string {
 	switch {
-	case e.Kind == NodeLost, e.Kind == Lost, e.Kind == Missed, e.Kind == Unsubscribed && failure.Reply(e.Err) != "":
+	case e.Kind == NodeDown, e.Kind == NodeUp:
+		return "node " + strconv.Itoa(e.Node) + e.Addr
+	case e.Kind == Unsubscribed:
+		return "subscription " + strconv.Itoa(e.Node) + e.Addr
+	case e.Kind == Lost, e.Kind == Dropped, e.isFailedRelease():
+		return string(e.Kind)
+	case e.Waited >= longWaitTime:
+		return "wait for " + e.Type + " " + e.Lock
+	default:
+		return ""
+	}
+}
+
+func (e *Event) isFailedRelease() bool { return e.Kind == Released && e.Err != nil }
+
+func (e *Event) level() slog.Level {
+	subscriptionRefused := e.Kind == Unsubscribed && failure.Reply(e.Err) != ""
+	switch {
+	case e.Kind == NodeDown, e.Kind == Lost, e.Kind == Dropped, e.isFailedRelease(), subscriptionRefused:
 		return slog.LevelWarn
-	case e.Kind == NodeFound, e.Waited >= long:
+	case e.Kind == NodeUp, e.Waited >= longWaitTime:
 		return slog.LevelInfo
+	default:
+		return slog.LevelDebug
 	}
-	return slog.LevelDebug
 }
 
-// texts has those kinds of which the name alone would not say enough.
-var texts = map[Kind]string{
-	Waits: "waits for a lock", Place: "has another place in line", Called: "is called, it is its turn",
-	Acquired: "lock acquired", Refused: "lock not acquired",
-	Extended: "lease extended", NotExtended: "lease not extended on a node", Repaired: "lease put back on a node",
-	Asked: "holder asked to release", Released: "lease released", Lost: "lease lost", Abandoned: "removal from a node given up",
-	Missed: "events missed",
+func (e *Event) context() context.Context {
+	if e.Context == nil {
+		return context.Background()
+	}
+	return e.Context
 }
 
-func (l *logger) write(e Event, more int) {
-	ctx, to, level := e.Context, l.logger(), e.level()
-	if ctx == nil {
-		ctx = context.Background()
-	}
-	if !to.Enabled(ctx, level) {
-		return
-	}
-	text := texts[e.Kind]
-	if text == "" {
-		text = string(e.Kind)
-	}
-	to.LogAttrs(ctx, level, "redlatch: "+text, e.attrs(more)...)
+// messages covers the kinds whose name is not a good log message by itself.
+var messages = map[Kind]string{
+	Waiting:         "waiting for lock",
+	Moved:           "queue position changed",
+	Notified:        "waiter notified",
+	Acquired:        "lock acquired",
+	NotAcquired:     "lock not acquired",
+	Extended:        "lease extended",
+	ExtensionFailed: "extension failed on a node",
+	Repaired:        "lock restored on a node",
+	Released:        "lease released",
+	Lost:            "lease lost",
+	Abandoned:       "release abandoned on a node",
+	Dropped:         "events dropped",
 }
 
-// attrs has what the event says.
-func (e *Event) attrs(more int) (attrs []slog.Attr) {
-	add := func(said bool, a slog.Attr) {
-		if said {
-			attrs = append(attrs, a)
+func (l *eventLogger) write(e Event, skipped int) {
+	message := cmp.Or(messages[e.Kind], string(e.Kind))
+	if e.isFailedRelease() {
+		message = "release not confirmed"
+	}
+
+	var attrs []slog.Attr
+	addIf := func(isSet bool, attr slog.Attr) {
+		if isSet {
+			attrs = append(attrs, attr)
 		}
 	}
-	add(e.Lock != "" || e.Type != "", slog.String("lock", e.Lock))
-	add(e.Type != "", slog.String("type", e.Type))
-	add(e.Shared, slog.Bool("shared", true))
-	add(e.Owner != "", slog.String("owner", e.Owner))
-	add(e.Token != 0, slog.Int64("token", e.Token))
-	add(e.Node >= 0, slog.Int("node", e.Node))
-	add(e.Addr != "", slog.String("addr", e.Addr))
-	add(e.Reason != "", slog.String("reason", string(e.Reason)))
-	add(e.Err != nil, slog.Any("err", e.Err))
-	add(e.Took != 0, slog.Duration("took", e.Took))
-	add(e.Waited != 0, slog.Duration("waited", e.Waited))
-	add(e.Left != 0, slog.Duration("left", e.Left))
-	add(e.Place != 0, slog.Int("place", e.Place))
-	add(e.Count != 0, slog.Int("count", e.Count))
-	add(more != 0, slog.Int("more", more))
-	return attrs
+	addIf(e.Type != "", slog.String("lock", e.Lock))
+	addIf(e.Type != "", slog.String("type", e.Type))
+	addIf(e.Shared, slog.Bool("shared", true))
+	addIf(e.ID != "", slog.String("id", e.ID))
+	addIf(e.Token != 0, slog.Int64("token", e.Token))
+	addIf(e.Node >= 0, slog.Int("node", e.Node))
+	addIf(e.Addr != "", slog.String("addr", e.Addr))
+	addIf(e.Reason != "", slog.String("reason", string(e.Reason)))
+	addIf(e.Err != nil, slog.Any("err", e.Err))
+	addIf(e.Took != 0, slog.Duration("took", e.Took))
+	addIf(e.Waited != 0, slog.Duration("waited", e.Waited))
+	addIf(e.Validity != 0, slog.Duration("validity", e.Validity))
+	addIf(e.Position != 0, slog.Int("position", e.Position))
+	addIf(e.Count != 0, slog.Int("count", e.Count))
+	addIf(skipped != 0, slog.Int("skipped", skipped))
+
+	l.logger().LogAttrs(e.context(), e.level(), "redlatch: "+message, attrs...)
 }

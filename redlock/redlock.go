@@ -1,30 +1,130 @@
-// Package redlock makes mutexes and reader-writer locks without a [redlatch.Provider]: each has nodes, options and
-// subscriptions of its own. The algorithm is RedLock (redis.io/docs/latest/develop/clients/patterns/distributed-locks),
-// with a fencing token, extension, and an order among waiters.
+// Package redlock implements a mutex and a reader-writer lock on one Redis node, or on a majority of
+// several independent nodes. Most programs create them through a redlatch.Provider.
 //
-// It is for programs with one or two locks, and for tests of adapters. Others share all that by [redlatch.New].
+// The algorithm is RedLock (redis.io/docs/latest/develop/clients/patterns/distributed-locks) with three
+// additions:
+//
+//   - Fencing tokens: the holder's token is the highest that its majority issued, and is stored on a
+//     majority before the lock is returned (acquire.go).
+//   - Fair waiting: a waiter presents the same ticket to every node, and relinquishes its nodes if it
+//     holds only a minority, as in Maekawa's algorithm (wait.go).
+//   - Repair: a node that lacks a held lock is asked for it again (grant.go).
 package redlock
 
 import (
-	"github.com/redlatch/redlatch"
+	"context"
+	_ "embed"
+
 	"github.com/redlatch/redlatch/core"
 )
 
-// NewMutex returns the mutex of that name on the nodes, independent Redis deployments of which a majority decides. It sends
-// nothing, and returns the errors of [redlatch.New].
-func NewMutex(nodes []core.Scripter, name string, opts *redlatch.Options) (*redlatch.Mutex, error) {
-	p, err := redlatch.New(opts, nodes...)
-	if err != nil {
-		return nil, err
+var (
+	//go:embed lua/mutex.lua
+	mutexLua string
+	//go:embed lua/rwmutex.lua
+	rwmutexLua string
+
+	rwmutexKind = core.NewSharedKind(rwmutexLua)
+
+	mutexSpec = &core.Spec{
+		Type: "mutex", Kind: core.NewKind(mutexLua), Algorithm: algorithm{},
+		Mode: "write", Fenced: true, Capacity: 1, Weight: 1,
 	}
-	return p.Mutex(name), nil
+	writerSpec = &core.Spec{
+		Type: "rw", Kind: rwmutexKind, Algorithm: algorithm{}, HoldersKey: "rw", KeyGroup: "rw:",
+		Mode: "write", ModeInID: true, Fenced: true, Capacity: 1, Weight: 1,
+	}
+	readerSpec = &core.Spec{
+		Type: "rw", Kind: rwmutexKind, Algorithm: algorithm{}, HoldersKey: "rw", KeyGroup: "rw:",
+		Mode: "read", ModeInID: true, Capacity: 1, Weight: 0,
+	}
+)
+
+// MutexSpec returns the description of a mutex, for kinds of lock that are built on one.
+func MutexSpec() core.Spec { return *mutexSpec }
+
+// A Mutex is a lock with one holder at a time. It is stateless and safe for concurrent use; each
+// acquisition has its own [core.Lease]. It is not reentrant.
+//
+// On each node it is a string with a TTL, stored under the key prefix and the name. It therefore
+// excludes the locks that other libraries take with SET NX PX on the same key.
+type Mutex struct{ resource *core.Resource }
+
+// NewMutex returns the mutex with the given name, which may be any string. It does not contact the nodes.
+func NewMutex(client *core.Client, name string) *Mutex {
+	return &Mutex{client.NewResource(mutexSpec, name)}
 }
 
-// NewRWMutex returns the reader-writer lock of that name on the nodes; see [NewMutex].
-func NewRWMutex(nodes []core.Scripter, name string, opts *redlatch.Options) (*redlatch.RWMutex, error) {
-	p, err := redlatch.New(opts, nodes...)
+// With returns the same mutex with opts in place of the provider's options. It is cheap enough to call
+// for each request. The error wraps [core.ErrInvalid] if an option is out of range.
+func (m *Mutex) With(opts core.LockOptions) (*Mutex, error) {
+	resource, err := m.resource.With(opts)
 	if err != nil {
 		return nil, err
 	}
-	return p.RWMutex(name), nil
+	return &Mutex{resource}, nil
 }
+
+// Name returns the name that the mutex was created with.
+func (m *Mutex) Name() string { return m.resource.Name() }
+
+// Lock waits until the mutex is acquired or ctx ends. Waiters get it in the order of their arrival. If
+// other clients hold it until ctx ends, the error wraps [core.ErrNotAcquired] and ctx's error.
+//
+// If too many nodes fail to reach a quorum, Lock returns at once with a [core.NodeError] for each. A call
+// that is already waiting for another holder rides out the outage instead. See also redlatch.WaitForReady.
+func (m *Mutex) Lock(ctx context.Context) (*core.Lease, error) { return m.resource.Lock(ctx) }
+
+// TryLock acquires the mutex without waiting. The error wraps [core.ErrNotAcquired] if another client
+// holds it or is waiting for it. If too many nodes fail to reach a quorum, the error wraps a
+// [core.NodeError] for each.
+func (m *Mutex) TryLock(ctx context.Context) (*core.Lease, error) { return m.resource.TryLock(ctx) }
+
+// Unwrap returns the underlying lock; see [core.Locker].
+func (m *Mutex) Unwrap() core.Locker { return m.resource }
+
+// An RWMutex is a lock that is held by one writer or by any number of readers. Readers and writers get it
+// in the order of their arrival, and adjacent readers get it together, so neither side starves.
+//
+// It is stateless and safe for concurrent use; each acquisition has its own [core.Lease]. It is not
+// reentrant, and a reader must release the lock before it can become a writer.
+type RWMutex struct{ writer, reader *core.Resource }
+
+// NewRWMutex returns the reader-writer lock with the given name, which may be any string. It is a different
+// lock from the mutex with that name. NewRWMutex does not contact the nodes.
+func NewRWMutex(client *core.Client, name string) *RWMutex {
+	writer := client.NewResource(writerSpec, name)
+	return &RWMutex{writer, writer.WithSpec(readerSpec)}
+}
+
+// With returns the same lock with opts in place of the provider's options; see [Mutex.With].
+func (m *RWMutex) With(opts core.LockOptions) (*RWMutex, error) {
+	writer, err := m.writer.With(opts)
+	if err != nil {
+		return nil, err
+	}
+	return &RWMutex{writer, writer.WithSpec(readerSpec)}, nil
+}
+
+// Name returns the name that the lock was created with.
+func (m *RWMutex) Name() string { return m.writer.Name() }
+
+// Lock waits until the caller is the only holder or ctx ends. Errors are as for [Mutex.Lock].
+func (m *RWMutex) Lock(ctx context.Context) (*core.Lease, error) { return m.writer.Lock(ctx) }
+
+// TryLock makes the caller the only holder without waiting. Errors are as for [Mutex.TryLock].
+func (m *RWMutex) TryLock(ctx context.Context) (*core.Lease, error) { return m.writer.TryLock(ctx) }
+
+// RLock waits until the caller is a reader or ctx ends. The lease has no fencing token. Errors are as for
+// [Mutex.Lock].
+func (m *RWMutex) RLock(ctx context.Context) (*core.Lease, error) { return m.reader.Lock(ctx) }
+
+// TryRLock makes the caller a reader without waiting. The error wraps [core.ErrNotAcquired] if a writer
+// holds the lock or is waiting for it. Other errors are as for [Mutex.TryLock].
+func (m *RWMutex) TryRLock(ctx context.Context) (*core.Lease, error) { return m.reader.TryLock(ctx) }
+
+// RLocker returns a [core.Locker] whose Lock and TryLock are RLock and TryRLock.
+func (m *RWMutex) RLocker() core.Locker { return m.reader }
+
+// Unwrap returns the underlying write lock; see [core.Locker].
+func (m *RWMutex) Unwrap() core.Locker { return m.writer }

@@ -1,17 +1,136 @@
-// Package semaphore makes a semaphore without a [redlatch.Provider]: it has its node, options and subscription of its own.
+// Package semaphore implements a counting semaphore on a single Redis node. Most programs create it
+// through a redlatch.Provider.
+//
+// A majority of nodes cannot count permits: with two permits and three nodes, three clients can each win
+// two nodes. A client with several nodes therefore uses only the first, and all clients of a semaphore
+// must list the same node first.
 package semaphore
 
 import (
-	"github.com/redlatch/redlatch"
+	"context"
+	_ "embed"
+	"fmt"
+	"math"
+	"strconv"
+
 	"github.com/redlatch/redlatch/core"
 )
 
-// New returns the semaphore of that name, with limit permits, on the node. It sends nothing, and returns the errors
-// of [redlatch.New] and [redlatch.Provider.Semaphore].
-func New(node core.Scripter, name string, limit int, opts *redlatch.Options) (*redlatch.Semaphore, error) {
-	p, err := redlatch.New(opts, node)
+var (
+	//go:embed lua/semaphore.lua
+	semaphoreLua string
+	//go:embed lua/count.lua
+	countLua string
+
+	kind        = core.NewSharedKind(semaphoreLua)
+	countScript = kind.Script(countLua)
+)
+
+// maxPermitsAtOnce bounds the work of one script, during which the server does nothing else. Each permit
+// is stored separately.
+const maxPermitsAtOnce = 1000
+
+// A Semaphore hands out a limited number of permits, in the order in which they were requested. It is
+// stateless and safe for concurrent use; each acquisition has its own [core.Lease].
+//
+// On the node it is a sorted set, stored under the key prefix and the name. It therefore shares its
+// permits with the semaphore of DistributedLock.Redis, and must not have the same name as a mutex.
+type Semaphore struct {
+	resource *core.Resource
+	limit    int
+}
+
+// New returns the semaphore with the given name and number of permits. It does not contact the node. The
+// error wraps [core.ErrInvalid] unless limit is between 1 and 2^31-1.
+//
+// Other clients may use a different limit, as happens during a deployment that changes it. Each request
+// is judged by the limit of the client that made it.
+func New(client *core.Client, name string, limit int) (*Semaphore, error) {
+	if limit < 1 || limit > math.MaxInt32 {
+		return nil, fmt.Errorf("redlatch: semaphore %q: %w: the limit is %d; it must be between 1 and %d",
+			name, core.ErrInvalid, limit, math.MaxInt32)
+	}
+	return &Semaphore{client.NewResource(newSpec(1, limit), name), limit}, nil
+}
+
+func newSpec(permits, limit int) *core.Spec {
+	return &core.Spec{
+		Type: "semaphore", Kind: kind, Algorithm: algorithm{}, KeyGroup: "permits:", ExtraKey: "slots",
+		Mode: strconv.Itoa(permits) + "/" + strconv.Itoa(limit), Fenced: true, Capacity: limit, Weight: permits,
+		FirstNodeOnly: true,
+	}
+}
+
+// With returns the same semaphore with opts in place of the provider's options. It is cheap enough to call
+// for each request. The error wraps [core.ErrInvalid] if an option is out of range.
+func (s *Semaphore) With(opts core.LockOptions) (*Semaphore, error) {
+	resource, err := s.resource.With(opts)
 	if err != nil {
 		return nil, err
 	}
-	return p.Semaphore(name, limit)
+	return &Semaphore{resource, s.limit}, nil
+}
+
+// Name returns the name that the semaphore was created with.
+func (s *Semaphore) Name() string { return s.resource.Name() }
+
+// Limit returns the number of permits.
+func (s *Semaphore) Limit() int { return s.limit }
+
+// Acquire waits until a permit is acquired or ctx ends. If other clients hold all permits until then, the
+// error wraps [core.ErrNotAcquired] and ctx's error.
+//
+// If the node fails, Acquire returns at once with a [core.NodeError]. A call that is already waiting for
+// other holders rides out the outage instead.
+func (s *Semaphore) Acquire(ctx context.Context) (*core.Lease, error) { return s.resource.Lock(ctx) }
+
+// TryAcquire acquires a permit without waiting. The error wraps [core.ErrNotAcquired] if none is free or
+// other clients are waiting, and a [core.NodeError] if the node fails.
+func (s *Semaphore) TryAcquire(ctx context.Context) (*core.Lease, error) {
+	return s.resource.TryLock(ctx)
+}
+
+// AcquireN is like [Semaphore.Acquire] for n permits, which it acquires all at once under one lease. While
+// it waits, it holds up later requests even if they would fit, so large requests do not starve. The error
+// wraps [core.ErrInvalid] if n is less than 1, or more than the limit or 1,000.
+func (s *Semaphore) AcquireN(ctx context.Context, n int) (*core.Lease, error) {
+	locker, err := s.LockerN(n)
+	if err != nil {
+		return nil, err
+	}
+	return locker.Lock(ctx)
+}
+
+// TryAcquireN is like [Semaphore.TryAcquire] for n permits; see [Semaphore.AcquireN].
+func (s *Semaphore) TryAcquireN(ctx context.Context, n int) (*core.Lease, error) {
+	locker, err := s.LockerN(n)
+	if err != nil {
+		return nil, err
+	}
+	return locker.TryLock(ctx)
+}
+
+// Locker returns a [core.Locker] whose Lock and TryLock are Acquire and TryAcquire.
+func (s *Semaphore) Locker() core.Locker { return s.resource }
+
+// LockerN returns a [core.Locker] for n permits; see [Semaphore.AcquireN].
+func (s *Semaphore) LockerN(n int) (core.Locker, error) {
+	if most := min(s.limit, maxPermitsAtOnce); n < 1 || n > most {
+		return nil, s.resource.Wrap(fmt.Errorf("%w: cannot acquire %d permits; the number must be between 1 and %d",
+			core.ErrInvalid, n, most))
+	}
+	return s.resource.WithSpec(newSpec(n, s.limit)), nil
+}
+
+// Available returns how many permits are free. The number may be out of date by the time it is returned.
+func (s *Semaphore) Available(ctx context.Context) (int, error) {
+	results, err := s.resource.Run(ctx, core.RunRequest{Script: countScript})
+	if err != nil {
+		return 0, err
+	}
+	inUse, ok := results[0].Value.(int64)
+	if !ok {
+		return 0, s.resource.Wrap(s.resource.Unexpected(0, results[0].Value))
+	}
+	return max(s.limit-int(inUse), 0), nil
 }

@@ -1,86 +1,160 @@
-// Package failure says what becomes of a node's failure: whether it passes by itself.
-// Both the engine and package core ask it.
+// Package failure classifies the errors of Redis servers and clients.
 package failure
 
 import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
+	"net"
+	"slices"
 	"strings"
 )
 
-// A Class says what ends a failure.
-type Class int8
+// A Class says what it takes for a failure to end.
+type Class int
 
 const (
-	// Passes: the failure ends by itself, as when a node cannot be reached.
-	Passes Class = iota
-	// Person: somebody has to mend the server, the client's rights or its configuration.
-	// The call that has waited so far goes on waiting.
-	Person
-	// Mistake: the program or the name is wrong, and the next call will fail alike.
-	Mistake
+	// Transient failures end without intervention, as when a server restarts.
+	Transient Class = iota
+	// Permanent failures last until an operator fixes the server or the client's credentials.
+	Permanent
+	// Invalid failures are caused by the program or the lock's name, so waiting is pointless.
+	Invalid
 )
 
-// Of returns the class of a node's failure. An error without a server's error reply in it
-// is one of the way to the server, which passes.
-func Of(err error) Class {
-	text := Reply(err)
-	if text == "" {
-		return Passes
+// Classify returns the class of a node's error. Anything other than an error reply from the server
+// is a network failure, and so transient.
+func Classify(err error) Class {
+	reply := Reply(err)
+	if reply == "" {
+		return Transient
 	}
-	return entry(text).Class
+	if rule, ok := findRule(reply); ok {
+		return rule.Class
+	}
+	if describesNetworkFailure(reply) {
+		return Transient
+	}
+	return Permanent
 }
 
-// Served reports whether the server has answered all the same: Lock then waits from its
-// first attempt on, as where others have the lock.
-func Served(err error) bool { return entry(Reply(err)).Served }
+// SlotMigrating reports whether err means that a healthy cluster is moving the lock's keys.
+func SlotMigrating(err error) bool {
+	rule, _ := findRule(Reply(err))
+	return rule.Migration
+}
 
-// entry returns what Replies says of a reply.
-func entry(text string) Entry {
-	for _, e := range Replies {
-		if rest, ok := strings.CutPrefix(text, e.Begin); ok && (rest == "" || rest[0] == ' ' || strings.Contains(e.Begin, " ")) {
-			return e
+func findRule(reply string) (Rule, bool) {
+	for _, rule := range Rules {
+		rest, ok := strings.CutPrefix(reply, rule.Prefix)
+		codeOnly := !strings.Contains(rule.Prefix, " ")
+		if ok && (!codeOnly || rest == "" || rest[0] == ' ') {
+			return rule, true
 		}
 	}
-	return Entry{Class: Person}
+	return Rule{}, false
 }
 
-// Has reports whether a server's error reply with that code is in err.
-func Has(err error, code string) bool {
-	word, _, _ := strings.Cut(Reply(err), " ")
-	return word == code
+// describesNetworkFailure recognizes a proxy that cannot reach its server. Proxies have no error
+// code for that, and pass on the operating system's message: "ERR Connection refused".
+func describesNetworkFailure(reply string) bool {
+	reply = strings.ToLower(reply)
+	for _, phrase := range NetworkPhrases {
+		if strings.Contains(reply, phrase) {
+			return true
+		}
+	}
+	return false
 }
 
-// Reply returns the server's error reply in the chain of err, as far as it is there with
-// its code first, which the Scripter contract asks for; else "".
+// Reply returns the server's error reply from err's chain, or "" if there is none. A reply is
+// recognized by its error code: an upper-case word followed by a message.
 func Reply(err error) string {
 	if err == nil {
 		return ""
 	}
 	text := err.Error()
-	word, rest, _ := strings.Cut(text, " ")
-	if len(word) > 1 && rest != "" && strings.Trim(word, "ABCDEFGHIJKLMNOPQRSTUVWXYZ") == "" {
+	code, message, _ := strings.Cut(text, " ")
+	if len(code) > 1 && message != "" && strings.Trim(code, "ABCDEFGHIJKLMNOPQRSTUVWXYZ") == "" {
 		return text
 	}
-	switch e := err.(type) {
+
+	switch err := err.(type) {
 	case interface{ Unwrap() error }:
-		return Reply(e.Unwrap())
+		return Reply(err.Unwrap())
 	case interface{ Unwrap() []error }:
-		for _, err := range e.Unwrap() {
-			if text := Reply(err); text != "" {
-				return text
+		for _, wrapped := range err.Unwrap() {
+			if reply := Reply(wrapped); reply != "" {
+				return reply
 			}
 		}
 	}
 	return ""
 }
 
-// EndOf returns the error of a context that has ended, with its cause.
-func EndOf(ctx context.Context) error {
+// HasCode reports whether err wraps an error reply with the given code.
+func HasCode(err error, code string) bool { return strings.HasPrefix(Reply(err), code+" ") }
+
+// Rejected reports whether err shows that the server did not run the call: either the client could
+// not connect, or the server itself answered with an error.
+func Rejected(err error) bool {
+	if reply := Reply(err); reply != "" {
+		return !describesNetworkFailure(reply)
+	}
+	var opErr *net.OpError
+	return errors.As(err, &opErr) && opErr.Op == "dial"
+}
+
+// BrokenConnection reports whether err is the failure of an established connection, in which case
+// another connection may work.
+func BrokenConnection(err error) bool {
+	var opErr *net.OpError
+	if errors.As(err, &opErr) {
+		return opErr.Op == "read" || opErr.Op == "write"
+	}
+	return errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF)
+}
+
+// OfContext returns the error of a context that has ended, together with its cause.
+func OfContext(ctx context.Context) error {
 	err, cause := ctx.Err(), context.Cause(ctx)
 	if errors.Is(err, cause) {
 		return err
 	}
 	return fmt.Errorf("%w (%w)", err, cause)
+}
+
+// Join is like [errors.Join], but keeps the message on one line, as logs need it.
+func Join(errs ...error) error {
+	joined := errors.Join(errs...)
+	if joined == nil {
+		return nil
+	}
+	return WithMessage(joined, strings.ReplaceAll(joined.Error(), "\n", "; "))
+}
+
+// WithMessage returns an error that wraps err but has a different message.
+func WithMessage(err error, message string) error { return &reworded{err, message} }
+
+type reworded struct {
+	err     error
+	message string
+}
+
+func (e *reworded) Error() string { return e.message }
+func (e *reworded) Unwrap() error { return e.err }
+
+// Any reports whether err's tree contains an error of type E for which match returns true. Unlike
+// [errors.As], it does not stop at the first error of that type.
+func Any[E error](err error, match func(E) bool) bool {
+	switch err := err.(type) {
+	case E:
+		return match(err)
+	case interface{ Unwrap() error }:
+		return Any(err.Unwrap(), match)
+	case interface{ Unwrap() []error }:
+		return slices.ContainsFunc(err.Unwrap(), func(wrapped error) bool { return Any(wrapped, match) })
+	}
+	return false
 }

@@ -1,62 +1,79 @@
-// Package keys names the Redis keys of a lock, all in one cluster slot.
+// Package keys names the Redis keys of a lock so that they all hash to one Redis Cluster slot.
+//
+// The Redis Cluster specification hashes only a key's hash tag if it has one: the text between the
+// first "{" and the next "}", unless that text is empty.
 package keys
 
 import (
 	"strconv"
 	"strings"
+	"sync"
 )
 
-// Siblings returns the names of a lock's other keys, one for each suffix, which all
-// hash to the slot of key, by the rule for hash tags of the Redis Cluster
-// specification: what is between the first { and the first } after it, if anything,
-// is hashed instead of the whole key.
-func Siblings(key string, suffixes ...string) []string {
-	head := prefix(key)
-	names := make([]string, len(suffixes))
-	for i, s := range suffixes {
-		names[i] = head + s
-	}
-	return names
-}
+const numSlots = 16384
 
-func prefix(key string) string {
+// SiblingPrefix returns a prefix for the other keys of the lock that is stored at key. Any key that
+// starts with it hashes to the same slot as key, and different keys get different prefixes.
+func SiblingPrefix(key string) string {
 	switch {
-	case tag(key) != key:
+	case hashedPart(key) != key:
 		return key + "::"
 	case key != "" && !strings.Contains(key, "}"):
 		return "{" + key + "}:"
-	}
-	// A key that cannot be a tag: borrow the smallest number of its slot. The bar keeps
-	// the result apart from the siblings of a key that begins with that number as its tag.
-	for i := 0; ; i++ {
-		if n := strconv.Itoa(i); Slot(n) == Slot(key) {
-			return "{" + n + "}:" + key + "|"
-		}
+	default:
+		// The key cannot serve as a hash tag, so use a number that hashes to the same slot. The bar
+		// distinguishes the result from the siblings of a key whose own tag is that number.
+		return "{" + strconv.Itoa(int(slotTags()[Slot(key)])) + "}:" + key + "|"
 	}
 }
 
-// tag returns the part of key that is hashed.
-func tag(key string) string {
-	if _, after, ok := strings.Cut(key, "{"); ok {
-		if inside, _, ok := strings.Cut(after, "}"); ok && inside != "" {
-			return inside
+// hashedPart returns the hash tag of key, or all of key if it has none.
+func hashedPart(key string) string {
+	if _, rest, ok := strings.Cut(key, "{"); ok {
+		if tag, _, ok := strings.Cut(rest, "}"); ok && tag != "" {
+			return tag
 		}
 	}
 	return key
 }
 
-// Slot returns the cluster slot of key: CRC16 (XMODEM) of its tag, modulo 16384.
-func Slot(key string) uint16 {
-	var crc uint16
-	for _, b := range []byte(tag(key)) {
-		crc ^= uint16(b) << 8
+// Slot returns the cluster slot of key.
+func Slot(key string) uint16 { return crc16([]byte(hashedPart(key))) % numSlots }
+
+// slotTags returns, for each slot, the smallest positive number that hashes to it.
+var slotTags = sync.OnceValue(func() *[numSlots]int32 {
+	var tags [numSlots]int32
+	var digits []byte
+	for n, missing := int32(1), numSlots; missing > 0; n++ {
+		digits = strconv.AppendInt(digits[:0], int64(n), 10)
+		if slot := crc16(digits) % numSlots; tags[slot] == 0 {
+			tags[slot] = n
+			missing--
+		}
+	}
+	return &tags
+})
+
+// crc16 returns the CRC-16/XMODEM checksum of data.
+func crc16(data []byte) (crc uint16) {
+	for _, b := range data {
+		crc = crc<<8 ^ crcTable[byte(crc>>8)^b]
+	}
+	return crc
+}
+
+var crcTable = func() (table [256]uint16) {
+	const polynomial = 0x1021
+	for i := range table {
+		crc := uint16(i) << 8
 		for range 8 {
 			if crc&0x8000 != 0 {
-				crc = crc<<1 ^ 0x1021
+				crc = crc<<1 ^ polynomial
 			} else {
 				crc <<= 1
 			}
 		}
+		table[i] = crc
 	}
-	return crc % 16384
-}
+	return table
+}()

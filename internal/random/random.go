@@ -1,9 +1,9 @@
-// Package random is where the library's randomness comes from, so that a simulation can
-// replay a run from a seed.
+// Package random is the library's only source of randomness, so that a simulation can replay a run
+// from a seed.
 package random
 
 import (
-	crand "crypto/rand"
+	cryptorand "crypto/rand"
 	"encoding/hex"
 	"math/rand/v2"
 	"sync/atomic"
@@ -12,39 +12,39 @@ import (
 
 // A Source replaces the randomness of this package.
 type Source interface {
-	Bits() [16]byte
+	// Bits returns 64 bits that it has not returned before.
+	Bits() [8]byte
+	// Below returns a duration that is at least 0 and less than d.
 	Below(d time.Duration) time.Duration
 }
 
-var replaced atomic.Pointer[Source]
+var replacement atomic.Pointer[Source]
 
-// Replace takes all randomness from a source until the returned function is called. Only simulations do that.
+// Replace takes all randomness from s until the returned function is called. It is for tests.
 func Replace(s Source) (restore func()) {
-	before := replaced.Swap(&s)
-	return func() { replaced.Store(before) }
+	previous := replacement.Swap(&s)
+	return func() { replacement.Store(previous) }
 }
 
-// ID returns 128 random bits in hexadecimal, and what they are to end with, of which there is room
-// for 32 bytes. Owners must not be guessable or repeated.
-func ID(end string) string {
-	var bits [16]byte
-	if s := replaced.Load(); s != nil {
+// HexLength is the length of the strings that [Hex] returns.
+const HexLength = 16
+
+// Hex returns 64 random bits in hexadecimal. They come from the operating system, so that clones of
+// a virtual machine do not repeat each other.
+func Hex() string {
+	var bits [HexLength / 2]byte
+	if s := replacement.Load(); s != nil {
 		bits = (*s).Bits()
-	} else {
-		crand.Read(bits[:])
+	} else if _, err := cryptorand.Read(bits[:]); err != nil {
+		panic("redlatch: the system's random number generator failed: " + err.Error())
 	}
-	var text [64]byte
-	hex.Encode(text[:32], bits[:])
-	return string(text[:32+copy(text[32:], end)])
+	return hex.EncodeToString(bits[:])
 }
 
-// Below returns a duration from 0 to d, d excluded.
-func Below(d time.Duration) time.Duration {
-	if s := replaced.Load(); s != nil {
-		return (*s).Below(d)
+// Between returns a random duration from low to high, inclusive.
+func Between(low, high time.Duration) time.Duration {
+	if s := replacement.Load(); s != nil {
+		return low + (*s).Below(high-low+1)
 	}
-	return rand.N(d)
+	return low + rand.N(high-low+1)
 }
-
-// Around returns a duration from half of d to one and a half of it.
-func Around[D ~int64](d D) D { return d/2 + D(Below(time.Duration(d)+1)) }

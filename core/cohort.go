@@ -1,0 +1,77 @@
+package core
+
+import (
+	"time"
+
+	"github.com/redlatch/redlatch/internal/tuning"
+	"github.com/redlatch/redlatch/observe"
+)
+
+// A cohort lets the goroutines of one process pass an exclusive lock to each other without asking the
+// nodes, which see a single holder throughout. This is lock cohorting (Dice, Marathe and Shavit, 2012).
+//
+// The acquisition has reserved a run of fencing tokens, and each lease gets the next one. The cohort
+// ends when they are used up or its time is over, so that other processes get their turn.
+type cohort struct {
+	queue *localQueue
+	timer *time.Timer // guarded by Client.mu
+}
+
+// newCohort must be called with Client.mu held.
+func newCohort(q *localQueue) *cohort {
+	c := &cohort{queue: q}
+	c.timer = time.AfterFunc(tuning.MaxCohortDuration, c.end)
+	return c
+}
+
+// takeCaller removes the next caller from the queue. It returns nil if there is none, or if the cohort
+// has ended.
+func (c *cohort) takeCaller() *caller {
+	q := c.queue
+	q.resource.client.mu.Lock()
+	defer q.resource.client.mu.Unlock()
+
+	next := q.frontLocked()
+	if q.cohort != c || next == nil {
+		return nil
+	}
+	q.removeLocked(next)
+	return next
+}
+
+// end makes the remaining callers ask the nodes again. c may be nil.
+func (c *cohort) end() {
+	if c == nil {
+		return
+	}
+	q := c.queue
+	q.resource.client.mu.Lock()
+	defer q.resource.client.mu.Unlock()
+
+	c.timer.Stop()
+	if q.cohort == c {
+		q.cohort = nil
+		q.rebalanceLocked()
+	}
+}
+
+// passOnLocked ends the current lease and starts one for the next caller in the cohort. It returns false
+// if the lock has to be released on the nodes instead.
+func (h *heldLock) passOnLocked(now Instant) bool {
+	previous := h.current
+	hasSpareToken := previous.token < h.lastToken
+	mustKeepOthersOut := now.monotonic.Before(h.holdUntil)
+	longEnough := now.until(h.deadline) >= h.resource.timing.minValidity
+	if h.cohort == nil || h.stopped || !hasSpareToken || mustKeepOthersOut || !longEnough {
+		return false
+	}
+
+	next := h.cohort.takeCaller()
+	if next == nil {
+		return false
+	}
+	previous.finishLocked(ErrReleased, now) // before the next lease exists
+	previous.reportEndLocked(observe.Event{Kind: observe.Released})
+	next.ready <- outcome{lease: h.startLeaseLocked(next, previous.token+1, now)}
+	return true
+}

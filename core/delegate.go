@@ -1,0 +1,171 @@
+package core
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"sync"
+
+	"github.com/redlatch/redlatch/internal/failure"
+	"github.com/redlatch/redlatch/internal/tuning"
+	"github.com/redlatch/redlatch/observe"
+)
+
+// A delegate drives one [Waiter] on behalf of the callers in a localQueue.
+type delegate struct {
+	queue   *localQueue
+	waiter  Waiter          // created by the first attempt, outside Client.mu
+	ctx     context.Context // canceled, with Client.mu held, when the delegate is no longer needed
+	cancel  context.CancelFunc
+	running sync.WaitGroup
+}
+
+func (q *localQueue) addDelegateLocked() *delegate {
+	d := &delegate{queue: q}
+	d.ctx, d.cancel = context.WithCancel(context.Background())
+	d.running.Add(1)
+	q.resource.client.userWork.add()
+	q.delegates = append(q.delegates, d)
+	return d
+}
+
+func (d *delegate) finish() {
+	d.running.Done()
+	d.queue.resource.client.userWork.done()
+}
+
+// run makes attempts until one succeeds or the delegate is canceled.
+func (d *delegate) run() {
+	if !d.attempt(d.ctx, d.tokens()) {
+		d.keepTrying()
+	}
+}
+
+// keepTrying is the rest of run after an unsuccessful attempt.
+func (d *delegate) keepTrying() {
+	for d.await() {
+		if d.attempt(d.ctx, d.tokens()) {
+			return
+		}
+	}
+	d.waiter.Leave()
+	d.finish()
+}
+
+// await blocks until another attempt may succeed, and returns false if the delegate is canceled.
+func (d *delegate) await() bool {
+	if d.ctx.Err() == nil && d.waiter.Await(d.ctx) {
+		client := d.queue.resource.client
+		client.mu.Lock()
+		defer client.mu.Unlock()
+		d.emitLocked(observe.Event{Kind: observe.Notified})
+	}
+	return d.ctx.Err() == nil
+}
+
+// attempt asks for the lock once. If that succeeds, it gives the lease to the caller at the front of the
+// queue, finishes the delegate and returns true.
+func (d *delegate) attempt(ctx context.Context, tokens int) bool {
+	r := d.queue.resource
+	if d.waiter == nil {
+		d.waiter = r.spec.Algorithm.NewWaiter(r)
+	}
+
+	acquired, err := d.waiter.Attempt(ctx, tokens)
+	if err != nil {
+		if ctx.Err() == nil {
+			d.blocked(err)
+		}
+		return false
+	}
+
+	defer d.finish()
+	if c, cohort := d.takeCaller(acquired); c != nil {
+		lease, err := r.hold(acquired, c, cohort)
+		c.ready <- outcome{lease, err}
+	} else {
+		d.waiter.Leave()
+	}
+	return true
+}
+
+// tokens returns how many fencing tokens the next attempt should ask for. It is more than one if the lock
+// can then be passed between the callers that are waiting.
+func (d *delegate) tokens() int {
+	q, r := d.queue, d.queue.resource
+	canShare := r.spec.Fenced && r.maxHolders() == 1 && !r.timing.isFixed() && !q.key.solo
+
+	r.client.mu.Lock()
+	defer r.client.mu.Unlock()
+	if canShare && q.callers.Len() > 1 {
+		return tuning.MaxCohortSize
+	}
+	return r.Tokens()
+}
+
+// takeCaller removes the caller that gets the acquired lock from the queue, and starts a cohort if others
+// can get the lock from that caller. It returns nil if the delegate has been canceled.
+func (d *delegate) takeCaller(acquired Acquired) (*caller, *cohort) {
+	q := d.queue
+	q.resource.client.mu.Lock()
+	defer q.resource.client.mu.Unlock()
+	if d.ctx.Err() != nil {
+		return nil, nil
+	}
+
+	q.delegates = slices.DeleteFunc(q.delegates, func(other *delegate) bool { return other == d })
+	c := q.frontLocked()
+	q.removeLocked(c)
+
+	if q.resource.maxHolders() == 1 {
+		q.markContendedLocked() // the remaining callers now wait for c
+	} else if !errors.Is(q.reason, ErrNotAcquired) {
+		q.reason = nil // the nodes work again
+	}
+	if acquired.Tokens > 1 {
+		q.cohort = newCohort(q)
+	}
+	q.rebalanceLocked()
+	return c, q.cohort
+}
+
+// blocked records why an attempt was unsuccessful.
+//
+// An outage ends the calls that have not had to wait for the lock yet, so that they fail fast. The others
+// ride it out, unless it is one that no operator can fix.
+func (d *delegate) blocked(reason error) {
+	q := d.queue
+	q.resource.client.mu.Lock()
+	defer q.resource.client.mu.Unlock()
+	if d.ctx.Err() != nil {
+		return
+	}
+
+	if errors.Is(reason, ErrNotAcquired) {
+		q.markContendedLocked()
+		d.reportPositionLocked()
+		return
+	}
+
+	q.reason = reason
+	migrating := failure.Any(reason, func(e *NodeError) bool { return failure.SlotMigrating(e.Err) })
+	hopeless := !failure.Any(reason, (*NodeError).Temporary) && isHopeless(reason)
+	q.failCallersLocked(reason, func(c *caller) bool { return hopeless || (!c.contended && !migrating) })
+}
+
+// reportPositionLocked emits an event if the caller at the front of the queue has moved in the nodes' queues.
+func (d *delegate) reportPositionLocked() {
+	c, position := d.queue.frontLocked(), d.waiter.Position()
+	if d == d.queue.delegates[0] && position > 0 && position != c.position {
+		c.position = position
+		d.emitLocked(observe.Event{Kind: observe.Moved, Position: position})
+	}
+}
+
+// emitLocked emits an event on behalf of the caller at the front of the queue.
+func (d *delegate) emitLocked(e observe.Event) {
+	r := d.queue.resource
+	if c := d.queue.frontLocked(); c != nil && !c.waitingSince.IsZero() {
+		r.client.events.Emit(r.event(c.ctx, e))
+	}
+}

@@ -1,0 +1,272 @@
+package core
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"time"
+
+	"github.com/redlatch/redlatch/observe"
+)
+
+// A heldLock keeps a [Grant] alive, and ends its lease as soon as mutual exclusion can no longer be
+// guaranteed. It costs one timer, and a goroutine only while an extension is in flight.
+//
+// It usually serves one lease. In a cohort it serves several, one after another.
+type heldLock struct {
+	resource    *Resource
+	grant       Grant
+	acquisition *Acquisition
+	cohort      *cohort // nil if the lock is not passed on
+	lastToken   int64   // the last of the tokens that the nodes issued
+	slot        int
+
+	mu      sync.Mutex
+	current *lockLease
+	timer   *time.Timer // runs tick at extendAt or at deadline
+
+	deadline  Instant   // a quorum keeps the lock at least until then; never moves once it has passed
+	extendAt  Instant   // when the next automatic extension is due
+	extending bool      // an automatic extension is in flight
+	version   int64     // numbers the calls of Lease.Extend
+	holdUntil time.Time // the end of the minimum hold time
+
+	tokenWasUsed bool  // the application has read the token of a lease that has ended
+	stopped      bool  // the last lease has ended, and the lock is no longer extended
+	loss         error // why mutual exclusion ended early; nil if it did not
+	released     bool  // the release has been sent
+}
+
+// hold starts keeping an acquired lock alive, and returns its first lease.
+func (r *Resource) hold(acquired Acquired, c *caller, cohort *cohort) (*Lease, error) {
+	h := &heldLock{
+		resource:    r,
+		grant:       acquired.Grant,
+		acquisition: acquired.Acquisition,
+		cohort:      cohort,
+		lastToken:   acquired.Token,
+		slot:        acquired.Slot,
+		deadline:    acquired.SentAt.add(Validity(r.timing.ttl)),
+		extendAt:    acquired.SentAt.add(r.timing.cadence),
+	}
+	h.mu.Lock()
+	defer h.mu.Unlock()
+
+	if !r.client.register(h) {
+		h.acquisition.Release(ReleaseRequest{})
+		cohort.end()
+		return nil, errClientClosed
+	}
+	h.acquisition.holder.Store(h)
+
+	now := r.client.now()
+	h.timer = time.AfterFunc(h.timeToNextTickLocked(now), h.tick)
+	firstToken := acquired.Token - int64(max(acquired.Tokens-1, 0))
+	return h.startLeaseLocked(c, firstToken, now), nil
+}
+
+func (h *heldLock) extensionIsScheduledLocked() bool {
+	return !h.resource.timing.isFixed() && !h.extending
+}
+
+func (h *heldLock) timeToNextTickLocked(now Instant) time.Duration {
+	if h.extensionIsScheduledLocked() {
+		return min(now.until(h.extendAt), now.until(h.deadline))
+	}
+	return now.until(h.deadline)
+}
+
+func (h *heldLock) resetTimerLocked(now Instant) {
+	if !h.stopped {
+		h.timer.Reset(h.timeToNextTickLocked(now))
+	}
+}
+
+// checkClocks corrects the timer after the wall clock has moved ahead of the monotonic clock.
+func (h *heldLock) checkClocks() {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.resetTimerLocked(h.checkDeadlineLocked())
+}
+
+// tick ends the lease if its deadline has passed, and otherwise extends it if that is due.
+func (h *heldLock) tick() {
+	h.mu.Lock()
+	now := h.checkDeadlineLocked()
+	isDue := !h.stopped && h.extensionIsScheduledLocked() && now.until(h.extendAt) <= 0
+	h.extending = h.extending || isDue
+	h.resetTimerLocked(now)
+	req := ExtendRequest{ttl: h.resource.timing.ttl, token: h.lastToken, retryUntil: h.deadline.monotonic}
+	h.mu.Unlock()
+	if !isDue {
+		return
+	}
+
+	// This returns when it has succeeded or the lease has ended, so there is no error to handle.
+	_ = h.extend(h.acquisition.ctx, req, h.renewLocked)
+
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.extending = false
+	h.resetTimerLocked(h.resource.client.now())
+}
+
+// extend sends req to the nodes. If they confirm it before the lease ends, it calls onSuccess with h.mu
+// held. If they no longer have the lock, it ends the lease.
+func (h *heldLock) extend(ctx context.Context, req ExtendRequest, onSuccess func(sentAt, now Instant)) error {
+	start := time.Now()
+	roundCtx, endRound := context.WithCancel(ctx)
+	sentAt, err := h.grant.Extend(roundCtx, req)
+	endRound()
+
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	now := h.checkDeadlineLocked() // a lease whose deadline has passed is not revived
+	switch {
+	case h.stopped:
+		return h.current.endCause()
+	case errors.Is(err, ErrLost):
+		h.deadline = now
+		h.loseLocked(observe.Missing, err, now)
+		h.sendReleaseLocked()
+		return h.loss
+	case err != nil && ctx.Err() != nil:
+		return h.resource.Wrap(h.resource.interrupted(ctx, start, nil))
+	case err != nil:
+		return h.resource.Wrap(err)
+	}
+
+	onSuccess(sentAt, now)
+	h.resetTimerLocked(now)
+	return nil
+}
+
+// renewLocked records that a quorum has renewed the lock for its Expiry.
+func (h *heldLock) renewLocked(sentAt, now Instant) {
+	timing := h.resource.timing
+	deadline := sentAt.add(Validity(timing.ttl))
+	if deadline.Before(h.deadline) {
+		return // a concurrent extension was sent later
+	}
+	h.current.emitLocked(observe.Event{Kind: observe.Extended, Validity: now.until(h.deadline)})
+	h.deadline, h.extendAt = deadline, sentAt.add(timing.cadence)
+}
+
+// confirm checks that the nodes still have the lock, and renews it unless its TTL is fixed.
+func (h *heldLock) confirm(ctx context.Context) error {
+	if h.resource.timing.isFixed() {
+		return h.extend(ctx, ExtendRequest{}, func(_, _ Instant) {})
+	}
+	return h.extend(ctx, ExtendRequest{ttl: h.resource.timing.ttl, token: h.lastToken}, h.renewLocked)
+}
+
+// checkDeadlineLocked ends the lease if its deadline has passed, and returns the current time.
+func (h *heldLock) checkDeadlineLocked() Instant {
+	now := h.resource.client.now()
+	if h.stopped || now.until(h.deadline) > 0 {
+		return now
+	}
+
+	if h.resource.timing.isFixed() {
+		// The nodes keep the lock a little longer than the lease trusts them to. The user asked for
+		// the whole TTL, so it is not released.
+		h.loseLocked(observe.Expired, fmt.Errorf("%w: %w", ErrLost, ErrExpired), now)
+		return now
+	}
+
+	if now.Before(h.deadline) {
+		err := fmt.Errorf("%w: the machine was suspended past the deadline, or its clock was set forward", ErrLost)
+		h.loseLocked(observe.Clock, err, now)
+	} else {
+		err := fmt.Errorf("%w: no extension was confirmed before the deadline", ErrLost)
+		if failures := h.resource.failuresSince(h.extendAt.monotonic); failures != nil {
+			err = fmt.Errorf("%w: %w", err, failures)
+		}
+		h.loseLocked(observe.Deadline, err, now)
+	}
+	h.sendReleaseLocked()
+	return now
+}
+
+// revoked ends the lease because a node has reported that an operator revoked it. The holder may still
+// be working, so the lock is not released until the holder says so.
+func (h *heldLock) revoked() {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if now := h.checkDeadlineLocked(); !h.stopped {
+		h.loseLocked(observe.Revoked, fmt.Errorf("%w: %w", ErrLost, ErrRevoked), now)
+	}
+}
+
+func (h *heldLock) releaseRequested() {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if !h.stopped && h.current.signalReleaseRequested() {
+		h.current.emitLocked(observe.Event{Kind: observe.ReleaseRequested})
+	}
+}
+
+// loseLocked ends the lease before its holder has released it.
+func (h *heldLock) loseLocked(reason observe.Reason, err error, now Instant) {
+	h.loss = h.resource.Wrap(err)
+	h.tokenWasUsed = true // the holder has not finished, and may yet read it
+
+	event := observe.Event{Kind: observe.Lost, Reason: reason, Err: h.loss}
+	if reason == observe.Expired {
+		event = observe.Event{Kind: observe.Released, Reason: reason}
+	}
+	h.current.reportEndLocked(event)
+	h.stopLocked(h.loss, now)
+	h.cohort.end()
+}
+
+// stopLocked ends the current lease with the given cause, and stops extending the lock.
+func (h *heldLock) stopLocked(cause error, now Instant) {
+	if h.stopped {
+		return
+	}
+	h.stopped = true
+	h.current.finishLocked(cause, now)
+	h.timer.Stop()
+	h.acquisition.Stop()
+
+	h.resource.client.unregister(h)
+	h.resource.client.userWork.done()
+}
+
+// sendReleaseLocked starts the release on the nodes, unless it has started already. The lease must have
+// ended. The function that it returns waits for the outcome.
+func (h *heldLock) sendReleaseLocked() (wait func(context.Context) error) {
+	if h.released {
+		return func(context.Context) error { return nil }
+	}
+	h.released = true
+	return h.grant.Release(ReleaseRequest{tokenWasUsed: h.tokenWasUsed, holdUntil: h.holdUntil})
+}
+
+// close ends the lease because the client is closing, and releases the lock if that is safe.
+func (h *heldLock) close() error {
+	h.mu.Lock()
+	now := h.checkDeadlineLocked()
+	if h.stopped {
+		h.mu.Unlock()
+		return nil
+	}
+
+	lease := h.current
+	lease.closed = true
+	h.tokenWasUsed = true
+	h.stopLocked(h.resource.Wrap(fmt.Errorf("%w: %w", ErrReleased, errClientClosed)), now)
+
+	inUse, leftToExpire := lease.runs > 0, h.resource.timing.isFixed()
+	if leftToExpire && !inUse {
+		lease.reportEndLocked(observe.Event{Kind: observe.Released, Reason: observe.Closed})
+	}
+	h.mu.Unlock()
+
+	if inUse || leftToExpire {
+		return nil
+	}
+	return lease.Release(context.Background())
+}

@@ -1,0 +1,388 @@
+package core
+
+import (
+	"container/list"
+	"context"
+	"errors"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/redlatch/redlatch/internal/failure"
+)
+
+// A Lease is the right to hold a lock. Unless the lock has a fixed TTL, it is extended in the background
+// until it is released or lost. A lease that is never released is held for as long as the process runs.
+//
+// Its context ends before anyone else can acquire the lock. All methods are safe for concurrent use.
+type Lease struct {
+	backend leaseBackend
+	lock    Locker // nil for a group, and for some custom leases
+	token   int64
+	slot    int
+	members []*Lease // of a group
+
+	values       leaseContext
+	ctx          context.Context
+	cancel       context.CancelCauseFunc
+	tokenWasRead atomic.Bool
+
+	mu         sync.Mutex
+	cause      error         // why the lease ended; nil while it is live
+	dependents list.List     // of func(cause error), each called when the lease ends
+	lost       chan struct{} // created by Lost
+	request    *releaseRequest
+
+	// Not a sync.Once, which would stall users' tests under testing/synctest.
+	releasing  atomic.Bool
+	released   sync.WaitGroup // done once releaseErr is set
+	releaseErr error
+}
+
+// A leaseBackend connects a Lease to what it stands for: a lock on the nodes (locklease.go), a group of
+// other leases (group.go), or a custom Locker (custom.go). The methods correspond to those of Lease.
+type leaseBackend interface {
+	// validUntil must first end the lease if its deadline has passed.
+	validUntil() time.Time
+	// release is called once. It must end the lease before anyone else can acquire the lock.
+	release(ctx context.Context) error
+
+	confirm(ctx context.Context) error
+	setTTL(ctx context.Context, ttl time.Duration) error
+	holdAtLeast(ctx context.Context, d time.Duration) error
+	holdAtMost(d time.Duration)
+	listen()
+
+	// beginRun and endRun surround Lease.Run. In between, Client.Close must not release the lock.
+	beginRun()
+	endRun()
+}
+
+func (l *Lease) init(ctx context.Context, backend leaseBackend, lock Locker, token int64, slot int) {
+	l.backend, l.lock, l.token, l.slot = backend, lock, token, slot
+	l.values = leaseContext{parent: ctx, lease: l}
+	l.ctx, l.cancel = context.WithCancelCause(&l.values)
+	l.released.Add(1)
+}
+
+// end ends the lease and everything that depends on it. Only the first cause counts. It holds l.mu
+// throughout, so that no concurrent caller can go on to release the lock while a dependent is still live.
+func (l *Lease) end(cause error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.cause != nil {
+		return
+	}
+
+	l.cause = cause
+	l.cancel(cause)
+	for e := l.dependents.Front(); e != nil; e = e.Next() {
+		e.Value.(func(error))(cause)
+	}
+	if l.lost != nil && errors.Is(cause, ErrLost) {
+		close(l.lost)
+	}
+}
+
+// onEnd calls f synchronously when the lease ends, or at once if it has. f must not call the lease's
+// methods. The returned function unregisters f.
+func (l *Lease) onEnd(f func(cause error)) (unregister func()) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.cause != nil {
+		f(l.cause)
+		return func() {}
+	}
+
+	element := l.dependents.PushBack(f)
+	return func() {
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		l.dependents.Remove(element)
+	}
+}
+
+func (l *Lease) endCause() error {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.cause
+}
+
+// check compares the deadline with the clocks, and returns why the lease has ended, or nil.
+func (l *Lease) check() error {
+	l.backend.validUntil()
+	return l.endCause()
+}
+
+// Context returns a context that ends when the lease does. Its [context.Cause] then wraps [ErrLost] or
+// [ErrReleased].
+//
+// It has the values of the context that was passed to Lock, and carries the lease (see [FromContext]),
+// but it does not end with that context. For work that must also stop with its caller, use [Lease.Bind].
+func (l *Lease) Context() context.Context {
+	_ = l.check()
+	return l.ctx
+}
+
+// Bind returns a child of ctx that also ends with the lease, with the same cause, and that carries the
+// lease. It needs no cancel function, because it ends with the lease at the latest.
+func (l *Lease) Bind(ctx context.Context) context.Context {
+	bound, unregister := l.bind(ctx)
+	context.AfterFunc(bound, unregister) // a long lease must not keep every context that it has seen
+	return bound
+}
+
+func (l *Lease) bind(ctx context.Context) (bound context.Context, unregister func()) {
+	_ = l.check()
+	carrier := context.WithValue(ctx, leaseKey{}, &leaseContext{parent: ctx, lease: l})
+	bound, cancel := context.WithCancelCause(carrier)
+	return bound, l.onEnd(func(cause error) { cancel(cause) })
+}
+
+// Lost returns a channel that is closed if the lease is lost. Releasing the lease does not close it.
+func (l *Lease) Lost() <-chan struct{} {
+	_ = l.check()
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.lost == nil {
+		l.lost = make(chan struct{})
+		if errors.Is(l.cause, ErrLost) {
+			close(l.lost)
+		}
+	}
+	return l.lost
+}
+
+// Token returns the fencing token, which is positive and greater than that of every earlier holder of
+// the lock. It is 0 for readers and for the lease of redlatch.LockAll.
+//
+// Pass it to the resource that the lock protects, and have the resource reject lower tokens (Martin
+// Kleppmann, "How to do distributed locking", 2016). Read it before releasing the lease: the nodes
+// remember a token for [Options].TokenRetention only if it has been read.
+func (l *Lease) Token() int64 {
+	l.tokenWasRead.Store(true)
+	return l.token
+}
+
+// Slot returns a number from 0 to the semaphore's limit minus 1 that no other live holder of the
+// semaphore has. It returns -1 for other locks.
+func (l *Lease) Slot() int { return l.slot }
+
+// Name returns the lock's name. For the lease of redlatch.LockAll, it joins the members' names with ", ".
+func (l *Lease) Name() string {
+	if l.lock != nil {
+		return l.lock.Name()
+	}
+	names := make([]string, len(l.members))
+	for i, member := range l.members {
+		names[i] = member.Name()
+	}
+	return strings.Join(names, ", ")
+}
+
+// Members returns the individual leases of redlatch.LockAll, in the order of its arguments. It returns
+// nil for other leases.
+func (l *Lease) Members() []*Lease { return l.members }
+
+// ValidUntil returns the time until which mutual exclusion is guaranteed, on this machine's clock.
+// Confirmed extensions move it. It is zero for a custom lease without a deadline.
+func (l *Lease) ValidUntil() time.Time { return l.backend.validUntil() }
+
+// Confirm asks the nodes whether they still have the lock, for example before an important write. It
+// also extends the lease, unless the lock has a fixed TTL.
+//
+// If the lease has ended, the error is its cause. If too few nodes reply, the error wraps a [NodeError]
+// for each that failed, and the lease stays valid until [Lease.ValidUntil].
+func (l *Lease) Confirm(ctx context.Context) error {
+	return l.whileLive(func() error { return l.backend.confirm(ctx) })
+}
+
+// Extend sets the remaining lifetime of a lock with a fixed TTL (see [LockOptions]) to ttl, which may be
+// longer or shorter than what is left. For other locks, and for a ttl that is out of range, it returns
+// [ErrInvalid].
+//
+// Other errors are as for [Lease.Confirm]. A shorter ttl applies to the lease even if Extend fails.
+func (l *Lease) Extend(ctx context.Context, ttl time.Duration) error {
+	return l.whileLive(func() error { return l.backend.setTTL(ctx, ttl) })
+}
+
+// HoldAtLeast keeps other clients out until d after the lock was acquired, even if the lease is released,
+// the provider is closed or the process dies before then. If d reaches beyond the lease's deadline, that
+// takes a round trip. Errors are as for [Lease.Extend].
+func (l *Lease) HoldAtLeast(ctx context.Context, d time.Duration) error {
+	if err := checkRange("the minimum hold time", d, time.Nanosecond, maxDuration); err != nil {
+		return err
+	}
+	return l.whileLive(func() error { return l.backend.holdAtLeast(ctx, d) })
+}
+
+// HoldAtMost ends the lease d after the lock was acquired, with a cause that wraps [ErrLost] and
+// [ErrOverdue]. The lock is then no longer extended. Others get it when the holder calls Release, or when
+// it expires. The error wraps [ErrInvalid] if d is not positive.
+func (l *Lease) HoldAtMost(d time.Duration) error {
+	if err := checkRange("the maximum hold time", d, time.Nanosecond, maxDuration); err != nil {
+		return err
+	}
+	l.backend.holdAtMost(d)
+	return nil
+}
+
+// whileLive runs op. If the lease ends before or during it, whileLive returns the cause instead.
+func (l *Lease) whileLive(op func() error) error {
+	if cause := l.check(); cause != nil {
+		return cause
+	}
+	err := op()
+	if cause := l.check(); cause != nil {
+		return cause
+	}
+	return err
+}
+
+// A releaseRequest records whether an operator has asked for the lock.
+type releaseRequest struct {
+	done      chan struct{}
+	listeners []func()
+}
+
+// ReleaseRequested returns a channel that is closed when an operator asks the holder to release the
+// lock, with admin.RequestRelease or "redlatch ask". The holder is free to ignore the request.
+//
+// The first call subscribes to the nodes until the lease ends. Requests that were sent earlier, or while
+// a connection was down, are missed, as are all requests if the adapter is not a [Subscriber].
+func (l *Lease) ReleaseRequested() <-chan struct{} { return l.onReleaseRequested(nil) }
+
+// onReleaseRequested is ReleaseRequested with an optional callback.
+func (l *Lease) onReleaseRequested(listener func()) <-chan struct{} {
+	l.mu.Lock()
+	startListening := l.request == nil && l.cause == nil
+	if l.request == nil {
+		l.request = &releaseRequest{done: make(chan struct{})}
+	}
+	request := l.request
+	alreadyRequested := isClosed(request.done)
+	if listener != nil && !alreadyRequested {
+		request.listeners = append(request.listeners, listener)
+	}
+	l.mu.Unlock()
+
+	if listener != nil && alreadyRequested {
+		listener()
+	}
+	if startListening {
+		l.backend.listen()
+	}
+	return request.done
+}
+
+// signalReleaseRequested delivers an operator's request, and reports whether it was the first one that
+// the holder was listening for.
+func (l *Lease) signalReleaseRequested() bool {
+	l.mu.Lock()
+	request := l.request
+	first := request != nil && !isClosed(request.done)
+	if first {
+		close(request.done)
+	}
+	l.mu.Unlock()
+
+	if first {
+		for _, listener := range request.listeners {
+			listener()
+		}
+	}
+	return first
+}
+
+func isClosed(ch <-chan struct{}) bool {
+	select {
+	case <-ch:
+		return true
+	default:
+		return false
+	}
+}
+
+// Release ends the lease and releases the lock. The lease's context ends at once, and Release returns
+// when a quorum of the nodes has confirmed. If other goroutines of this process are waiting for the
+// lock, it may pass to one of them without a round trip. Later calls return the same result.
+//
+// The error wraps [ErrLost] if the lease had been lost, or if the nodes no longer had the lock, so that
+// another client may have held it meanwhile.
+//
+// Any other error needs no handling. If too few nodes confirm, it wraps their [NodeError]; if ctx ends
+// first, or had already ended, it wraps ctx's error. In both cases the release continues in the
+// background, and closing the provider waits for it.
+func (l *Lease) Release(ctx context.Context) error {
+	if l.releasing.Swap(true) {
+		l.released.Wait()
+		return l.releaseErr
+	}
+
+	defer l.released.Done()
+	l.releaseErr = l.backend.release(ctx)
+	return l.releaseErr
+}
+
+// Run calls fn, and releases the lease when fn returns, panics or calls runtime.Goexit. It is the second
+// half of redlatch.Do, and its result is described there. Use it after TryLock.
+func (l *Lease) Run(ctx context.Context, fn func(ctx context.Context) error) (err error) {
+	l.backend.beginRun()
+	defer l.backend.endRun()
+
+	if cause := l.check(); cause != nil {
+		_ = l.Release(ctx)
+		return failure.WithMessage(errors.Join(cause, ErrNotRun), cause.Error())
+	}
+
+	// Other release errors say nothing about fn's work, so they go only to the observer.
+	defer func() {
+		releaseErr := l.Release(ctx)
+		if errors.Is(releaseErr, ErrLost) && !errors.Is(err, releaseErr) {
+			err = failure.Join(err, releaseErr)
+		}
+		if errors.Is(err, ErrNotRun) {
+			err = ranError{err}
+		}
+	}()
+	bound, _ := l.bind(ctx)
+	return fn(bound)
+}
+
+// A ranError is the error of a function that did run, although it wraps the ErrNotRun of a nested call.
+// It has no Unwrap method, so that it can hide that one error.
+type ranError struct{ err error }
+
+func (e ranError) Error() string        { return e.err.Error() }
+func (e ranError) Is(target error) bool { return target != ErrNotRun && errors.Is(e.err, target) }
+func (e ranError) As(target any) bool   { return errors.As(e.err, target) }
+
+// FromContext returns the lease that ctx carries. Contexts carry a lease if they come from redlatch.Do,
+// [Lease.Run], [Lease.Bind] or [Lease.Context].
+func FromContext(ctx context.Context) (*Lease, bool) {
+	carrier, ok := ctx.Value(leaseKey{}).(*leaseContext)
+	if !ok {
+		return nil, false
+	}
+	return carrier.lease, true
+}
+
+type leaseKey struct{}
+
+// A leaseContext adds a lease to the values of its parent, and is never canceled.
+type leaseContext struct {
+	parent context.Context
+	lease  *Lease
+}
+
+func (c *leaseContext) Deadline() (time.Time, bool) { return time.Time{}, false }
+func (c *leaseContext) Done() <-chan struct{}       { return nil }
+func (c *leaseContext) Err() error                  { return nil }
+
+func (c *leaseContext) Value(key any) any {
+	if key == (leaseKey{}) {
+		return c
+	}
+	return c.parent.Value(key)
+}

@@ -1,0 +1,212 @@
+package core
+
+import (
+	"container/list"
+	"slices"
+	"time"
+
+	"github.com/redlatch/redlatch/internal/solo"
+	"github.com/redlatch/redlatch/internal/tuning"
+	"github.com/redlatch/redlatch/observe"
+)
+
+// A localQueue holds the goroutines of this process that wait for one lock, so that a thousand of them
+// cost the servers no more than one.
+//
+// The waiting is done by delegates, which belong to the queue rather than to a caller, as dials do in
+// net/http: whichever caller is at the front when one succeeds gets the lease. A caller that gives up
+// therefore costs the process neither its position on the servers nor a round trip.
+//
+// Client.mu guards all fields.
+type localQueue struct {
+	key      queueKey
+	resource *Resource
+
+	callers   list.List   // of *caller, in arrival order
+	delegates []*delegate // oldest first
+	cohort    *cohort     // while set, callers get the lock from its holder, and there are no delegates
+	reason    error       // why the callers are waiting; nil if the nodes have yet to say
+}
+
+// A queueKey has everything that must be equal for any lease to suit any of a queue's callers.
+type queueKey struct {
+	holdersKey                string
+	kind                      *Kind
+	mode                      string
+	ttl, cadence, minValidity time.Duration
+	solo                      bool
+}
+
+// queuedCaller is the state of a caller in a localQueue. Client.mu guards it until the caller has been
+// removed from the queue.
+type queuedCaller struct {
+	element *list.Element // nil once the caller has been removed; then ready receives its outcome
+	ready   chan outcome
+
+	contended    bool      // the call has had to wait for another holder or waiter
+	waitingSince time.Time // when the Waiting event was emitted; zero if it was not
+	position     int       // in the last Moved event
+}
+
+type outcome struct {
+	lease *Lease
+	err   error
+}
+
+// wait queues c behind the other callers in this process, and returns when it has the lock.
+func (r *Resource) wait(c *caller) (*Lease, error) {
+	if err := checkDeadlock(c.ctx, r); err != nil {
+		return nil, err
+	}
+	q, first, err := r.enqueue(c)
+	if err != nil {
+		return nil, err
+	}
+
+	// Most locks are free, so a new queue's delegate gets a goroutine only if its first attempt fails.
+	if first != nil && !first.attempt(c.ctx, r.Tokens()) {
+		go first.keepTrying()
+	}
+
+	select {
+	case o := <-c.ready:
+		return o.lease, o.err
+	case <-c.ctx.Done():
+		return q.leave(c)
+	}
+}
+
+// enqueue adds c to the lock's queue. If it has to create the queue, it also returns the queue's first
+// delegate, which the caller must run.
+func (r *Resource) enqueue(c *caller) (q *localQueue, first *delegate, err error) {
+	t := r.timing
+	key := queueKey{r.keys[0], r.spec.Kind, r.spec.Mode, t.ttl, t.cadence, t.minValidity, solo.Requested(c.ctx)}
+	c.ready = make(chan outcome, 1)
+
+	client := r.client
+	client.mu.Lock()
+	defer client.mu.Unlock()
+	if client.draining.Load() {
+		return nil, nil, errClientClosed
+	}
+
+	q = client.queues[key]
+	if q == nil {
+		q = &localQueue{key: key, resource: r}
+		client.queues[key] = q
+		first = q.addDelegateLocked()
+	}
+	c.element = q.callers.PushBack(c)
+	if q.reason == ErrNotAcquired { //nolint:errorlint // it is stored unwrapped
+		q.markContendedLocked()
+	}
+	q.rebalanceLocked()
+	return q, first, nil
+}
+
+// leave removes a caller whose context has ended.
+func (q *localQueue) leave(c *caller) (*Lease, error) {
+	client := q.resource.client
+	client.mu.Lock()
+	if c.element == nil { // it got its outcome just as the context ended
+		client.mu.Unlock()
+		o := <-c.ready
+		return o.lease, o.err
+	}
+	q.removeLocked(c)
+	canceled := q.rebalanceLocked()
+	reason := q.reason
+	client.mu.Unlock()
+
+	// A delegate starts its release before it finishes. A TryLock that follows this call then waits for
+	// that release, instead of being refused because of the delegate.
+	for _, d := range canceled {
+		d.running.Wait()
+	}
+	return nil, q.resource.interrupted(c.ctx, c.start, reason)
+}
+
+func (q *localQueue) removeLocked(c *caller) {
+	q.callers.Remove(c.element)
+	c.element = nil
+}
+
+// frontLocked returns the caller that has waited longest, or nil.
+func (q *localQueue) frontLocked() *caller {
+	if front := q.callers.Front(); front != nil {
+		return front.Value.(*caller)
+	}
+	return nil
+}
+
+// rebalanceLocked starts or cancels delegates until their number matches the demand, and returns the ones
+// it canceled. It removes the queue from the client when it is no longer needed.
+func (q *localQueue) rebalanceLocked() (canceled []*delegate) {
+	demand := min(q.callers.Len(), q.resource.maxHolders(), tuning.MaxWaitersPerLock)
+	if q.cohort != nil {
+		demand = 0
+	}
+
+	if len(q.delegates) > demand {
+		canceled = slices.Clone(q.delegates[demand:])
+		q.delegates = q.delegates[:demand]
+	}
+	for _, d := range canceled {
+		d.cancel()
+	}
+	for len(q.delegates) < demand {
+		go q.addDelegateLocked().run()
+	}
+
+	if client := q.resource.client; q.callers.Len() == 0 && q.cohort == nil && client.queues[q.key] == q {
+		delete(client.queues, q.key)
+	}
+	return canceled
+}
+
+// maxHolders returns how many holders of this sort fit into the lock at once.
+func (r *Resource) maxHolders() int {
+	if r.spec.Weight == 0 {
+		return tuning.MaxWaitersPerLock
+	}
+	return r.spec.Capacity / r.spec.Weight
+}
+
+// markContendedLocked records that every caller is waiting for another holder or waiter.
+func (q *localQueue) markContendedLocked() {
+	q.reason = ErrNotAcquired
+
+	events := q.resource.client.events
+	for e := q.callers.Back(); e != nil && !e.Value.(*caller).contended; e = e.Prev() {
+		c := e.Value.(*caller)
+		c.contended = true
+		if events != nil && events.Emit(q.resource.event(c.ctx, observe.Event{Kind: observe.Waiting})) {
+			c.waitingSince = time.Now()
+		}
+	}
+}
+
+// failCallersLocked ends the calls that shouldFail selects.
+func (q *localQueue) failCallersLocked(err error, shouldFail func(*caller) bool) {
+	for e := q.callers.Front(); e != nil; {
+		c := e.Value.(*caller)
+		e = e.Next()
+		if shouldFail(c) {
+			q.removeLocked(c)
+			c.ready <- outcome{err: err}
+		}
+	}
+	q.rebalanceLocked()
+}
+
+// hasLocalWriter reports whether a goroutine of this process is waiting to be the only holder of r.
+func (r *Resource) hasLocalWriter() bool {
+	r.client.mu.Lock()
+	defer r.client.mu.Unlock()
+	for _, q := range r.client.queues {
+		if q.resource.spec.Weight > 0 && q.callers.Len() > 0 && q.resource.SameLock(r) {
+			return true
+		}
+	}
+	return false
+}

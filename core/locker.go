@@ -1,0 +1,129 @@
+package core
+
+import (
+	"context"
+	"fmt"
+	"slices"
+)
+
+// A Locker is one way to hold a lock: a mutex, either side of a reader-writer lock, or permits of a
+// semaphore. Lockers are stateless and safe for concurrent use; each acquisition has its own [Lease].
+// They are not reentrant.
+//
+// A custom or fake Locker creates its leases with [NewLease]. A Locker that wraps another, for example to
+// add logging, should have a method
+//
+//	Unwrap() Locker
+//
+// so that redlatch.LockAll, [Deadlock] and package admin can tell which lock it is.
+type Locker interface {
+	// Name returns the name that the lock was created with.
+	Name() string
+
+	// Lock waits until the lock is acquired or ctx ends. If it would wait for a lease that ctx carries,
+	// it returns [ErrDeadlock] at once.
+	Lock(ctx context.Context) (*Lease, error)
+
+	// TryLock acquires the lock without waiting. Its error wraps [ErrNotAcquired] if another client
+	// holds the lock or is waiting for it.
+	TryLock(ctx context.Context) (*Lease, error)
+}
+
+// Innermost follows the Unwrap methods of l and returns the last Locker in the chain, which for this
+// module's locks is a [*Resource]. It returns nil if any Locker in the chain is nil.
+func Innermost(l Locker) Locker {
+	for !isNil(l) {
+		wrapper, ok := l.(interface{ Unwrap() Locker })
+		if !ok {
+			return l
+		}
+		l = wrapper.Unwrap()
+	}
+	return nil
+}
+
+// WithoutLeases returns a child of ctx that carries no leases, so that Lock waits where it would have
+// returned [ErrDeadlock]. It is for a goroutine that waits for a lock held by the code that started it.
+//
+// The child still ends with ctx, and therefore with the lease if ctx comes from redlatch.Do. Such a
+// goroutine usually needs WithoutLeases(context.WithoutCancel(ctx)).
+func WithoutLeases(ctx context.Context) context.Context {
+	return context.WithValue(ctx, leaseKey{}, nil)
+}
+
+// Deadlock returns an error that wraps [ErrDeadlock] if l would have to wait for live leases that ctx
+// carries, and nil otherwise. This module's locks check that themselves. A custom [Locker] that admits
+// only one holder should call Deadlock at the start of Lock.
+//
+// Readers do not wait for each other unless a writer is between them, and a semaphore waits only if ctx
+// carries too many of its permits. A custom Locker waits for the leases of any Locker that equals it.
+func Deadlock(ctx context.Context, l Locker) error {
+	if err := checkDeadlock(ctx, l); err != nil {
+		return fmt.Errorf("redlatch: lock %q: %w", l.Name(), err)
+	}
+	return nil
+}
+
+func checkDeadlock(ctx context.Context, l Locker) error {
+	leases := carriedLeases(ctx)
+	if len(leases) == 0 {
+		return nil
+	}
+
+	wanted := Innermost(l)
+	var own []*Lease // the live leases on the wanted lock
+	for _, lease := range leases {
+		if sameLock(wanted, Innermost(lease.lock)) && !slices.Contains(own, lease) && lease.check() == nil {
+			own = append(own, lease)
+		}
+	}
+	if len(own) == 0 || hasRoomBeside(wanted, own) {
+		return nil
+	}
+	return fmt.Errorf("%w: the context carries a lease on the same lock (token %d); "+
+		"release it first, or use WithoutLeases if another goroutine will", ErrDeadlock, own[0].token)
+}
+
+// carriedLeases returns all the leases that ctx carries, with groups replaced by their members.
+func carriedLeases(ctx context.Context) (leases []*Lease) {
+	for {
+		carrier, ok := ctx.Value(leaseKey{}).(*leaseContext)
+		if !ok {
+			return leases
+		}
+		leases = append(leases, carrier.lease)
+		leases = append(leases, carrier.lease.members...)
+		ctx = carrier.parent
+	}
+}
+
+func sameLock(a, b Locker) bool {
+	resourceA, okA := a.(*Resource)
+	resourceB, okB := b.(*Resource)
+	if okA && okB {
+		return resourceA.SameLock(resourceB)
+	}
+	return a != nil && equal(a, b)
+}
+
+// hasRoomBeside reports whether wanted can be acquired while the given leases on the same lock are held.
+func hasRoomBeside(wanted Locker, leases []*Lease) bool {
+	r, ok := wanted.(*Resource)
+	if !ok {
+		return false
+	}
+
+	weight, readers := 0, 0
+	for _, lease := range leases {
+		held := Innermost(lease.lock).(*Resource).spec.Weight
+		weight += held
+		if held == 0 {
+			readers++
+		}
+	}
+	if r.spec.Weight == 0 {
+		// A waiting writer stops later readers, and waits for the earlier ones.
+		return weight == 0 && !r.hasLocalWriter()
+	}
+	return readers == 0 && weight+r.spec.Weight <= r.spec.Capacity
+}

@@ -1,0 +1,59 @@
+-- prelude.lua: the start of every script that works on a lock.
+--
+-- It is followed by the rules of one kind of lock, which define:
+--
+--   holds(holder)                    whether holder is stored in holdersKey and has not expired
+--   timeLeft(holder)                 ms until a holder expires; negative if it never does
+--   hasRoomFor(mode)                 whether one more holder of that mode fits
+--   admit(holder, mode, ttl)         add a holder for ttl ms
+--   replace(holder, successor, ttl)  rename a holder, or pass the same name twice, and set its TTL
+--   evict(holder)                    remove a holder
+--   nextExpiry()                     ms until some holder expires; negative if unknown
+--   listHolders()                    the holders, as a list of {name, ms left, slot, permits}
+--
+-- A server that has reached maxmemory rejects a script only if its first write may allocate. Leases
+-- have to survive that, so replace and evict must start with a write such as PEXPIRE or DEL.
+
+local holdersKey = KEYS[1] -- who holds the lock, in a layout that the kind chooses
+local stateKey = KEYS[2]   -- a hash with the last fencing token and the holders' settings
+local queueKey = KEYS[3]   -- see queue.lua
+local waitersKey = KEYS[4] -- see queue.lua
+-- A kind may have one more key of its own, which is always the last.
+
+local id = ARGV[1] -- of the acquisition that the script acts for
+
+-- The first element of every reply. These match core.Status.
+local REFUSED, OK, QUEUED, REVOKED = 0, 1, 2, 3
+
+-- An ID with one of these prefixes keeps others out like any holder, but has no lease.
+local RESERVED_FOR = 'reserved:' -- a waiter whose turn has come, until it claims the lock
+local REVOKED_FROM = 'revoked:'  -- a holder that an operator has revoked, until it releases
+local RELEASED_BY = 'released:'  -- a former holder, until its minimum hold time is over
+
+-- A kind may set this to a function(mode, token) that runs when id has been granted the lock. Its
+-- result, if any, is the holder's slot.
+local onGrant
+
+-- Returns the server's clock in microseconds. It is read at most once per script.
+local cachedNow
+local function now()
+  if not cachedNow then
+    local time = redis.call('TIME')
+    cachedNow = time[1] * 1000000 + time[2]
+  end
+  return cachedNow
+end
+
+local function nowMillis()
+  return math.floor(now() / 1000)
+end
+
+-- Formats an integer in full. Lua and some servers would use an exponent for large numbers.
+local function integer(n)
+  return string.format('%d', n)
+end
+
+-- Keeps a key for at least ttl ms.
+local function keepKey(key, ttl)
+  redis.call('PEXPIRE', key, integer(math.max(ttl, redis.call('PTTL', key))))
+end

@@ -1,0 +1,86 @@
+-- queue.lua: the waiters of a lock.
+--
+-- queueKey is a sorted set of their IDs, scored by ticket. A new ticket is one more than the last,
+-- as in Lamport's bakery algorithm, so the order does not depend on any clock.
+--
+-- waitersKey is a hash from each ID to "<expiry time> <entry>". The entry comes from the client:
+--
+--   <ms until the entry expires> <claim window in ms> <ms waited so far> <mode> <channel>
+--
+-- A lock is never left free while a waiter fits. It is reserved for the first waiter for that
+-- waiter's claim window, and the waiter claims it by running acquire again.
+--
+-- The functions are created on demand, because most calls find nobody waiting.
+local function openQueue()
+  local queue = {}
+
+  -- Adds id to the queue, or refreshes its entry. Without a ticket, it keeps its position or goes to
+  -- the back. Returns its ticket and whether it was already queued.
+  function queue.add(entry, ticket)
+    local wasQueued = redis.call('HDEL', waitersKey, id) == 1 -- first, as it works on a full server
+    ticket = ticket or tonumber(redis.call('ZSCORE', queueKey, id) or nil)
+    if not ticket then
+      local last = redis.call('ZRANGE', queueKey, '-1', '-1', 'WITHSCORES')[2]
+      ticket = math.max(tonumber(last or 0), 0) + 1
+    end
+
+    local entryTTL = tonumber(string.match(entry, '^%d+'))
+    redis.call('ZADD', queueKey, integer(ticket), id)
+    redis.call('HSET', waitersKey, id, integer(nowMillis() + entryTTL) .. ' ' .. entry)
+    keepKey(queueKey, entryTTL)
+    keepKey(waitersKey, entryTTL)
+    return ticket, wasQueued
+  end
+
+  function queue.remove(waiterID)
+    redis.call('ZREM', queueKey, waiterID)
+    redis.call('HDEL', waitersKey, waiterID)
+  end
+
+  -- Returns the waiter with the given ID, or nil if its entry has expired.
+  function queue.get(waiterID)
+    local expiresAt, entryTTL, claimWindow, waited, mode, channel = string.match(
+      redis.call('HGET', waitersKey, waiterID) or '', '^(%d+) (%d+) (%d+) (%d+) (%S+) (.*)$')
+    if not expiresAt or tonumber(expiresAt) <= nowMillis() then return nil end
+
+    local since = expiresAt - entryTTL - waited
+    return {id = waiterID, since = since, claimWindow = claimWindow, mode = mode, channel = channel}
+  end
+
+  -- Returns the first waiter, discarding expired entries ahead of it.
+  function queue.first()
+    while true do
+      local waiterID = redis.call('ZRANGE', queueKey, '0', '0')[1]
+      if not waiterID then return nil end
+
+      local waiter = queue.get(waiterID)
+      if waiter then return waiter end
+      queue.remove(waiterID)
+    end
+  end
+
+  -- Makes a waiter run acquire again. If the user may not publish, the waiter's next poll does.
+  local function notify(waiter)
+    if waiter and waiter.id ~= id then
+      redis.pcall('PUBLISH', waiter.channel, 'wake ' .. waiter.id)
+    end
+  end
+
+  -- Waiters time their polls by the holder's TTL. This tells the first one that it has changed.
+  function queue.notifyFirst()
+    notify(queue.first())
+  end
+
+  -- Reserves the lock for as many waiters at the front of the queue as fit, and notifies them.
+  function queue.handOver()
+    for waiter in queue.first do
+      if not hasRoomFor(waiter.mode) then return end
+
+      queue.remove(waiter.id)
+      admit(RESERVED_FOR .. waiter.id, waiter.mode, waiter.claimWindow)
+      notify(waiter)
+    end
+  end
+
+  return queue
+end

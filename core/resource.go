@@ -1,0 +1,293 @@
+package core
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/redlatch/redlatch/internal/failure"
+	"github.com/redlatch/redlatch/internal/keys"
+	"github.com/redlatch/redlatch/internal/tuning"
+	"github.com/redlatch/redlatch/observe"
+)
+
+// A Spec describes one way of holding a lock: a mutex, one side of a reader-writer lock, or some
+// permits of a semaphore.
+type Spec struct {
+	Type      string // for errors and events: "mutex", "rw" or "semaphore"
+	Kind      *Kind
+	Algorithm Algorithm
+
+	Mode     string // passed to the kind's rules; must not be empty or contain a space
+	ModeInID bool   // IDs start with Mode, so that the rules can tell holders apart
+	Fenced   bool   // holders get fencing tokens
+
+	// Capacity is how much room the lock has, and Weight how much of it one holder takes. A mutex has
+	// 1 and 1, and a reader has a Weight of 0.
+	Capacity, Weight int
+
+	// FirstNodeOnly restricts the lock to the client's first node.
+	FirstNodeOnly bool
+
+	// The holders are stored under the lock's name, as other libraries do, unless HoldersKey is set.
+	// The lock's other keys are siblings of its name that start with KeyGroup. ExtraKey, if set,
+	// names one more sibling, which must exist for as long as the lock is held.
+	HoldersKey, KeyGroup, ExtraKey string
+}
+
+// A Resource is a [Spec] with a name, on the nodes of a client. It implements [Locker], and the lock
+// types of packages redlock and semaphore are thin wrappers around it. It is immutable.
+type Resource struct {
+	client *Client
+	spec   *Spec
+	name   string
+	nodes  []*node
+	keys   []string // in the order of lua/prelude.lua
+	timing *timing
+}
+
+// numCommonKeys is the number of keys that every kind of lock has.
+const numCommonKeys = 4
+
+// NewResource returns the lock with the given name, which may be any string. It does not contact the
+// nodes. spec must not be modified afterwards.
+func (c *Client) NewResource(spec *Spec, name string) *Resource {
+	r := &Resource{client: c, spec: spec, name: name, nodes: c.nodes, timing: &c.timing}
+	if spec.FirstNodeOnly {
+		r.nodes = c.nodes[:1]
+	}
+
+	key := c.opts.KeyPrefix + name
+	prefix := keys.SiblingPrefix(key)
+	if spec.HoldersKey != "" {
+		key = prefix + spec.HoldersKey
+	}
+	prefix += spec.KeyGroup
+	r.keys = []string{key, prefix + "state", prefix + "queue", prefix + "waiters"}
+	if spec.ExtraKey != "" {
+		r.keys = slices.Clip(append(r.keys, prefix+spec.ExtraKey))
+	}
+	return r
+}
+
+// With returns the same lock with opts applied to the client's options. The error wraps [ErrInvalid]
+// if an option is out of range.
+func (r *Resource) With(opts LockOptions) (*Resource, error) {
+	t, err := r.client.timing.override(opts, "LockOptions", &r.client.opts)
+	if err != nil {
+		return nil, r.Wrap(err)
+	}
+	derived := *r
+	derived.timing = &t
+	return &derived, nil
+}
+
+// WithSpec returns another way of holding the same lock, with the same options. spec must name the same
+// keys as the resource's own.
+func (r *Resource) WithSpec(spec *Spec) *Resource {
+	derived := *r
+	derived.spec = spec
+	return &derived
+}
+
+// Name returns the lock's name.
+func (r *Resource) Name() string { return r.name }
+
+// Spec returns the lock's description.
+func (r *Resource) Spec() Spec { return *r.spec }
+
+// NumNodes returns the number of nodes that the lock uses.
+func (r *Resource) NumNodes() int { return len(r.nodes) }
+
+// Quorum returns the number of nodes that form a majority.
+func (r *Resource) Quorum() int { return len(r.nodes)/2 + 1 }
+
+// SameLock reports whether r and other are ways of holding the same lock: they have the same type and
+// key, and the same Scripters.
+func (r *Resource) SameLock(other *Resource) bool {
+	sameScripter := func(a, b *node) bool { return a == b || equal(a.scripter, b.scripter) }
+	return r.spec.Type == other.spec.Type && r.keys[0] == other.keys[0] &&
+		slices.EqualFunc(r.nodes, other.nodes, sameScripter)
+}
+
+// Tokens returns how many fencing tokens a single lease needs.
+func (r *Resource) Tokens() int {
+	if r.spec.Fenced {
+		return 1
+	}
+	return 0
+}
+
+// grace returns how long a healthy process may need for an exchange with the lock's slowest node.
+func (r *Resource) grace() time.Duration {
+	var roundTrip time.Duration
+	for _, n := range r.nodes {
+		roundTrip = max(roundTrip, n.health.smoothedRoundTrip())
+	}
+	return tuning.SchedulingGrace + 4*roundTrip
+}
+
+// GraceOver returns a channel that fires when the nodes that have not replied to a request are no longer worth
+// waiting for. A node that has already been silent for a long time is probably down, and is not waited for.
+func (r *Resource) GraceOver(hasReplied func(node int) bool) <-chan time.Time {
+	grace, longest := r.grace(), time.Duration(0)
+	for _, n := range r.nodes {
+		if !hasReplied(n.index) {
+			longest = max(longest, grace-n.health.silence())
+		}
+	}
+	return time.After(longest)
+}
+
+// CheckValidity returns an error if a grant, which the given node was asked for at sentAt, has less
+// than the lock's minimum validity left.
+func (r *Resource) CheckValidity(node int, sentAt Instant) *NodeError {
+	left := r.client.now().until(sentAt.add(Validity(r.timing.ttl)))
+	if left >= r.timing.minValidity {
+		return nil
+	}
+	return r.nodes[node].wrap(fmt.Errorf("%w in time: the lock was granted with %v of its %v left, less than MinValidity (%v)",
+		ErrTimeout, max(left, 0).Round(time.Millisecond), r.timing.ttl, r.timing.minValidity))
+}
+
+// Wrap returns err with the lock's type and name in front.
+func (r *Resource) Wrap(err error) error {
+	return fmt.Errorf("redlatch: %s %q: %w", r.spec.Type, r.name, err)
+}
+
+// Lock implements [Locker].
+func (r *Resource) Lock(ctx context.Context) (*Lease, error) { return r.acquire(ctx, r.wait) }
+
+// TryLock implements [Locker].
+func (r *Resource) TryLock(ctx context.Context) (*Lease, error) { return r.acquire(ctx, r.try) }
+
+// A caller is one call of Lock or TryLock.
+type caller struct {
+	resource *Resource
+	ctx      context.Context
+	start    time.Time
+
+	queuedCaller // used only by Lock
+}
+
+// acquire does what Lock and TryLock have in common.
+func (r *Resource) acquire(ctx context.Context, strategy func(*caller) (*Lease, error)) (lease *Lease, err error) {
+	c := &caller{resource: r, ctx: ctx, start: time.Now()}
+	if err := r.client.beginCall(ctx); err != nil {
+		return nil, c.fail(err)
+	}
+	defer r.client.userWork.done()
+
+	if lease, err = strategy(c); err != nil {
+		return nil, c.fail(err)
+	}
+	return lease, nil
+}
+
+func (r *Resource) try(c *caller) (*Lease, error) {
+	acquired, err := r.tryAcquire(c.ctx, c.start)
+	if err != nil {
+		return nil, err
+	}
+	return r.hold(acquired, c, nil)
+}
+
+func (r *Resource) tryAcquire(ctx context.Context, start time.Time) (Acquired, error) {
+	acquired, err := r.spec.Algorithm.TryAcquire(ctx, r)
+	if err != nil && err == ctx.Err() { //nolint:errorlint // the algorithm returns it unwrapped
+		err = r.interrupted(ctx, start, nil)
+	}
+	return acquired, err
+}
+
+// TryAcquire is like TryLock, but starts no lease and emits no events. Nothing extends the lock, and the
+// caller must call [Acquisition.Release] or [Acquisition.Stop].
+func (r *Resource) TryAcquire(ctx context.Context) (Acquired, error) {
+	if err := r.client.beginCall(ctx); err != nil {
+		return Acquired{}, r.Wrap(err)
+	}
+	defer r.client.userWork.done()
+
+	acquired, err := r.tryAcquire(ctx, time.Now())
+	if err != nil {
+		return Acquired{}, r.Wrap(err)
+	}
+	return acquired, nil
+}
+
+// interrupted returns the error for an operation whose context has ended. reason is what the operation
+// was waiting for, or nil if that was the nodes' replies.
+func (r *Resource) interrupted(ctx context.Context, start time.Time, reason error) error {
+	if reason == nil {
+		reason = r.failuresSince(start)
+	}
+	err := fmt.Errorf("%w after %v", failure.OfContext(ctx), time.Since(start).Round(time.Millisecond))
+	if reason != nil {
+		err = fmt.Errorf("%w: %w", err, reason)
+	}
+	return err
+}
+
+// failuresSince returns a NodeError for each node that has not worked since start.
+func (r *Resource) failuresSince(start time.Time) error {
+	var failures []error
+	for _, n := range r.nodes {
+		if err := n.health.failureSince(start); err != nil {
+			failures = append(failures, n.wrap(err))
+		}
+	}
+	return failure.Join(failures...)
+}
+
+// fail reports that the call returns no lease, and returns the error for the user.
+func (c *caller) fail(err error) error {
+	reason := reasonFor(err)
+	err = c.resource.Wrap(err)
+	c.emitOutcome(observe.Event{Kind: observe.NotAcquired, Err: err, Reason: reason})
+	return err
+}
+
+func reasonFor(err error) observe.Reason {
+	var nodeErr *NodeError
+	switch {
+	case errors.Is(err, ErrNotAcquired):
+		return observe.Contended
+	case errors.Is(err, ErrInvalid):
+		return observe.Invalid
+	case errors.Is(err, errClientClosed):
+		return observe.Closed
+	case errors.Is(err, ErrDeadlock):
+		return observe.Deadlock
+	case errors.As(err, &nodeErr):
+		return observe.Outage
+	default:
+		return observe.Canceled
+	}
+}
+
+// emitOutcome emits the event that ends the call, and reports whether the observer will receive it.
+func (c *caller) emitOutcome(e observe.Event) bool {
+	events := c.resource.client.events
+	if events == nil {
+		return false
+	}
+
+	e = c.resource.event(c.ctx, e)
+	e.Took = time.Since(c.start)
+	if c.waitingSince.IsZero() {
+		return events.Emit(e)
+	}
+	e.Waited = max(time.Since(c.waitingSince), time.Nanosecond)
+	return events.EmitAlways(e)
+}
+
+// event fills in which lock e is about. ctx is the context of the call that it belongs to, or nil.
+func (r *Resource) event(ctx context.Context, e observe.Event) observe.Event {
+	e.Lock, e.Type, e.Shared, e.Node = r.name, r.spec.Type, r.spec.Weight == 0, -1
+	if ctx != nil {
+		e.Context = context.WithoutCancel(ctx)
+	}
+	return e
+}

@@ -1,0 +1,153 @@
+package core
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/redlatch/redlatch/internal/failure"
+	"github.com/redlatch/redlatch/internal/ids"
+)
+
+// A Result is one node's response to [Resource.Run].
+type Result struct {
+	Value any        // an int64, a string, or a []any of these
+	Err   *NodeError // nil if the node replied
+
+	// Repeated reports that the script was sent more than once, so Value may come from a second run.
+	Repeated bool
+}
+
+// A RunRequest holds the arguments of [Resource.Run].
+type RunRequest struct {
+	Script    *Script
+	Args      []string
+	NodeArgs  []string // if not nil, one more argument for each node, by index
+	Replicate bool     // the script's write is subject to Options.MinReplicas
+}
+
+// Run runs a script on each of the lock's nodes, outside any acquisition, and returns the results by node
+// index. The script gets the lock's keys.
+//
+// Run returns once all nodes have responded, or shortly after a majority has replied. If no majority does,
+// the error wraps the [NodeError] of each node that failed.
+func (r *Resource) Run(ctx context.Context, req RunRequest) ([]Result, error) {
+	if err := r.client.beginCall(ctx); err != nil {
+		return nil, r.Wrap(err)
+	}
+	defer r.client.userWork.done()
+
+	start := time.Now()
+	responses := make(chan nodeResult, len(r.nodes))
+	for _, n := range r.nodes {
+		c := &call{ctx: ctx, script: req.Script, keys: r.keys, args: req.Args, replicate: req.Replicate}
+		if req.NodeArgs != nil {
+			c.args = append(slices.Clip(c.args), req.NodeArgs[n.index])
+		}
+		c.done = func(res result) { responses <- nodeResult{n.index, n.export(res)} }
+		n.send(requestLane, c)
+	}
+	received := r.collect(ctx, responses)
+
+	results := make([]Result, len(r.nodes))
+	var failures []error
+	for i, n := range r.nodes {
+		var ok bool
+		if results[i], ok = received[i]; !ok {
+			results[i].Err = n.wrap(timeoutError(time.Since(start)))
+		}
+		if results[i].Err != nil {
+			failures = append(failures, results[i].Err)
+		}
+	}
+
+	switch {
+	case len(r.nodes)-len(failures) >= r.Quorum():
+		return results, nil
+	case ctx.Err() != nil:
+		return nil, r.Wrap(r.interrupted(ctx, start, nil))
+	default:
+		return nil, r.Wrap(failure.Join(failures...))
+	}
+}
+
+type nodeResult struct {
+	node int
+	Result
+}
+
+// collect returns the results that arrive in time, by node index.
+func (r *Resource) collect(ctx context.Context, responses <-chan nodeResult) map[int]Result {
+	received, replied := map[int]Result{}, 0
+	var graceOver <-chan time.Time
+
+	for len(received) < len(r.nodes) {
+		select {
+		case response := <-responses:
+			received[response.node] = response.Result
+			if response.Err == nil {
+				replied++
+			}
+		case <-graceOver:
+			return received
+		case <-ctx.Done():
+			return received
+		}
+
+		if replied == r.Quorum() && graceOver == nil {
+			graceOver = r.GraceOver(func(node int) bool { _, ok := received[node]; return ok })
+		}
+	}
+	return received
+}
+
+func (n *node) export(r result) Result {
+	switch {
+	case r.err != nil:
+		return Result{Err: n.wrap(r.err)}
+	case r.unreplicated:
+		return Result{Err: n.wrap(n.client.replicationError())}
+	default:
+		return Result{Value: bytesToStrings(r.value), Repeated: r.strayCopy}
+	}
+}
+
+func bytesToStrings(value any) any {
+	switch value := value.(type) {
+	case []byte:
+		return string(value)
+	case []any:
+		for i := range value {
+			value[i] = bytesToStrings(value[i])
+		}
+	}
+	return value
+}
+
+// Unexpected returns the error for a node whose reply to [Resource.Run] has the wrong shape.
+func (r *Resource) Unexpected(node int, value any) *NodeError {
+	return r.nodes[node].wrap(unexpectedReply(value))
+}
+
+// RequestRelease asks the holders with the given IDs to release the lock; see [Lease.ReleaseRequested].
+// It ignores the IDs of other libraries.
+func (r *Resource) RequestRelease(ctx context.Context, holderIDs ...string) error {
+	return r.publish(ctx, ids.Request, holderIDs)
+}
+
+// RequestCheck asks the holders with the given IDs to check that they still hold the lock. Like
+// RequestRelease, it reaches only holders that listen.
+func (r *Resource) RequestCheck(ctx context.Context, holderIDs ...string) error {
+	return r.publish(ctx, ids.Check, holderIDs)
+}
+
+func (r *Resource) publish(ctx context.Context, verb string, holderIDs []string) error {
+	var args []string
+	for _, id := range holderIDs {
+		if parts, ok := ids.Parse(id); ok {
+			args = append(args, ids.Channel(r.client.opts.KeyPrefix, parts.Client), verb+" "+id)
+		}
+	}
+	_, err := r.Run(ctx, RunRequest{Script: publishScript, Args: args})
+	return err
+}

@@ -1,0 +1,31 @@
+package redlatch
+
+import (
+	"context"
+	"errors"
+
+	"github.com/redlatch/redlatch/internal/failure"
+)
+
+// Do acquires l, calls fn, and releases l when fn returns, panics or calls runtime.Goexit.
+//
+// The context passed to fn is a child of ctx that carries the lease (see [FromContext]). It also ends with
+// the lease, before anyone else can acquire the lock, and [context.Cause] then says why.
+//
+// The result tells the caller what happened to the work:
+//
+//   - An error that wraps [ErrNotRun] means that fn was not called, so it is safe to try again. The error
+//     also says why, as the error of Lock does.
+//   - An error that wraps [ErrLost] means that fn ran, but was not protected throughout. It also wraps fn's
+//     own error, if there was one.
+//   - Anything else, including nil, is what fn returned.
+//
+// A release that fails is retried in the background and reported to the observer, but is not an error of Do.
+// If ctx has ended, Do does not wait for the release; closing the provider does.
+func Do(ctx context.Context, l Locker, fn func(ctx context.Context) error) error {
+	lease, err := l.Lock(ctx)
+	if err != nil {
+		return failure.WithMessage(errors.Join(err, ErrNotRun), err.Error())
+	}
+	return lease.Run(ctx, fn)
+}

@@ -1,0 +1,95 @@
+// Package tuning holds the engine's tuning constants, each with the reason for its value.
+//
+// They affect latency, throughput and memory only. Mutual exclusion does not depend on any of them.
+package tuning
+
+import "time"
+
+// Sending.
+const (
+	// MaxBatchSize and MaxBatchesInFlight bound the pipelines that one lane sends to one server.
+	// Throughput varies little between 16 and 128 calls per batch. Each batch occupies a connection,
+	// and eight fit into the smallest pool that go-redis creates by default.
+	MaxBatchSize       = 32
+	MaxBatchesInFlight = 8
+
+	// MaxSingleCallsInFlight is the same bound for calls that cannot be batched. A pool of ten
+	// connections, 200 ms away, completes this many calls within the default timeout.
+	MaxSingleCallsInFlight = 128
+
+	// MinRetransmissionTimeout is the shortest wait before an unanswered batch is sent again. It is
+	// the value that Linux uses for TCP, and is longer than an ordinary scheduling delay.
+	MinRetransmissionTimeout = 200 * time.Millisecond
+
+	// MaxResendsInFlight bounds the connections that retransmissions tie up while a server hangs.
+	// It lets one batch be resent at the minimum interval for the whole default timeout.
+	MaxResendsInFlight = 16
+
+	// MaxBrokenConnections is how many closed connections a batch may run into before it fails.
+	// After a server restart, every idle connection in a pool is closed; few pools keep more.
+	MaxBrokenConnections = 32
+
+	// WorkerIdleTimeout is how long a sender goroutine waits for more work. It only has to bridge
+	// the gaps between calls that are frequent enough for the cost of a goroutine to matter.
+	WorkerIdleTimeout = 100 * time.Millisecond
+
+	// MinBackoff and MaxBackoff bound the delays between retries. The maximum is also how long it
+	// takes to notice that a node has recovered.
+	MinBackoff = 10 * time.Millisecond
+	MaxBackoff = time.Second
+
+	// MarkTTL is how long a node keeps the mark that tells it apart from the client's other nodes.
+	// It is much longer than a call takes, yet a dead node costs the others two calls a minute.
+	MarkTTL = time.Minute
+)
+
+// Waiting.
+const (
+	// SchedulingGrace is how much longer than a few round trips a healthy process or node may take
+	// to respond. It is also how long a crashed waiter delays the queue.
+	SchedulingGrace = 100 * time.Millisecond
+
+	// UnsubscribedPollInterval is the mean time between the retries of a waiter that cannot be
+	// notified. Ten calls a second keep hand-overs short without loading the server.
+	UnsubscribedPollInterval = 100 * time.Millisecond
+
+	// HeartbeatInterval is how long a subscription may be silent before it is tested. Waiters poll
+	// meanwhile, so this only bounds how long hand-overs are slow after a connection dies.
+	HeartbeatInterval = 2 * time.Second
+
+	// SubscriptionIdleTimeout keeps a subscription open between bursts of contention, which saves a
+	// new connection for each.
+	SubscriptionIdleTimeout = 10 * time.Second
+
+	// MaxWaitersPerLock bounds the entries that one process has in a lock's queue, and so its
+	// polling. It is also how many readers or permits the process gets per round trip.
+	MaxWaitersPerLock = 64
+
+	// MaxCohortDuration and MaxCohortSize bound how long a process passes a lock between its own
+	// goroutines. A hundred hand-overs make the cost of the round trips negligible, and other
+	// processes hardly notice 50 ms.
+	MaxCohortDuration = 50 * time.Millisecond
+	MaxCohortSize     = 100
+
+	// SplitVoteRetries is how often TryLock tries again after callers have split the nodes between
+	// them. Each retry separates most of the callers that are left.
+	SplitVoteRetries = 3
+
+	// LockAllPasses is how often LockAll tries its remaining locks all at once before it takes them
+	// one by one. The bound keeps the number of calls linear when many of the locks are busy.
+	LockAllPasses = 3
+)
+
+// Leases and events.
+const (
+	// ClockCheckInterval is how often the wall clock is compared with the monotonic clock while
+	// leases are held. It bounds how long a holder works on after its machine wakes from suspend.
+	ClockCheckInterval = time.Second
+
+	// MaxQueuedEvents bounds the memory that a slow observer costs to about 4 MB.
+	MaxQueuedEvents = 1 << 14
+
+	// EventDelay lets events accumulate, because waking a goroutine for each one would cost more
+	// than most observers do.
+	EventDelay = time.Millisecond
+)

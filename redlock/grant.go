@@ -1,0 +1,104 @@
+package redlock
+
+import (
+	"context"
+	"fmt"
+	"sync/atomic"
+
+	"github.com/redlatch/redlatch/core"
+	"github.com/redlatch/redlatch/observe"
+)
+
+// frontTicket sorts before every ticket that a node issues.
+const frontTicket = -1
+
+var errMissing = fmt.Errorf("%w: the server, or a majority of the servers, no longer has the lock", core.ErrLost)
+
+// A grant is a lock that is held on a majority of the nodes. It implements [core.Grant].
+type grant struct {
+	resource    *core.Resource
+	acquisition *core.Acquisition
+	repairing   atomic.Bool
+}
+
+// Extend renews the lock on every node, and succeeds as soon as a majority has confirmed. A slow node may
+// be needed for that, so unlike an acquisition it waits for as long as it takes.
+func (g *grant) Extend(ctx context.Context, req core.ExtendRequest) (core.Instant, error) {
+	votes := newTally(g.resource, g.acquisition.Extend(ctx, req))
+	if err := votes.countUntil(ctx, nil, func() bool { return votes.verdict() != undecided }); err != nil {
+		return core.Instant{}, err
+	}
+
+	switch votes.verdict() {
+	case won:
+		sentAt := votes.oldestYes().SentAt
+		g.repair(votes)
+		return sentAt, nil
+	case denied:
+		return core.Instant{}, errMissing
+	default:
+		return core.Instant{}, votes.failures()
+	}
+}
+
+// repair acquires the lock, in the background, on the nodes that said no in a round that was won. The lease
+// then survives the next node failure. Since it follows only rounds that were won, a lock that a majority
+// has forgotten stays lost. It takes ownership of votes.
+func (g *grant) repair(votes *tally) {
+	if votes.yes == g.resource.NumNodes() {
+		return
+	}
+
+	go func() {
+		// A node that is slower than this is repaired after a later extension.
+		_ = votes.countUntil(g.acquisition.Context(), votes.graceOver(), func() bool { return false })
+
+		lacking := votes.denyingNodes()
+		if len(lacking) > 0 && g.repairing.CompareAndSwap(false, true) {
+			defer g.repairing.Store(false)
+			g.acquireOn(lacking)
+		}
+	}()
+}
+
+// acquireOn waits at the front of the given nodes' queues until each has granted the lock or failed.
+func (g *grant) acquireOn(nodes []int) {
+	a := g.acquisition
+	for a.Context().Err() == nil {
+		replies := a.Acquire(core.AcquireRequest{Wait: true, Ticket: frontTicket, Nodes: nodes})
+
+		var stillQueued []int
+		for range nodes {
+			switch reply := <-replies; reply.Status {
+			case core.OK:
+				a.Emit(observe.Repaired, reply)
+			case core.Queued:
+				stillQueued = append(stillQueued, reply.Node)
+			}
+		}
+
+		if nodes = stillQueued; len(nodes) == 0 {
+			return
+		}
+		a.Await(a.Context(), 0)
+	}
+}
+
+// Release succeeds once a majority has replied; the other nodes follow in the background.
+func (g *grant) Release(req core.ReleaseRequest) (wait func(context.Context) error) {
+	votes := newTally(g.resource, g.acquisition.Release(req))
+	return func(ctx context.Context) error {
+		if err := votes.count(ctx); err != nil {
+			return err
+		}
+
+		switch votes.verdict() {
+		case denied:
+			return errMissing
+		case unavailable:
+			return votes.failures()
+		default:
+			return nil
+		}
+	}
+}

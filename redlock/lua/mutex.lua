@@ -1,0 +1,36 @@
+-- mutex.lua: the rules of a mutex. See core/lua/prelude.lua for what each function must do.
+--
+-- A mutex is a string that contains its holder's ID, the layout of every SET NX PX lock. It
+-- therefore excludes holders that use redsync, redislock or DistributedLock.Redis.
+
+local function holds(holder)
+  return redis.call('GET', holdersKey) == holder
+end
+
+local function timeLeft()
+  return redis.call('PTTL', holdersKey)
+end
+
+local nextExpiry = timeLeft
+
+local function hasRoomFor()
+  return redis.call('EXISTS', holdersKey) == 0
+end
+
+local function admit(holder, _, ttl)
+  redis.call('SET', holdersKey, holder, 'PX', ttl)
+end
+
+local function replace(holder, successor, ttl)
+  redis.call('PEXPIRE', holdersKey, ttl)
+  if successor ~= holder then admit(successor, nil, ttl) end
+end
+
+local function evict()
+  redis.call('DEL', holdersKey)
+end
+
+local function listHolders()
+  local holder = redis.call('GET', holdersKey)
+  return holder and {{holder, timeLeft(), -1, 1}} or {}
+end

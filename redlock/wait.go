@@ -1,0 +1,143 @@
+package redlock
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/redlatch/redlatch/core"
+	"github.com/redlatch/redlatch/internal/backoff"
+)
+
+// A waiter joins the queue on every node, and retries until a majority grants the lock. It implements
+// [core.Waiter].
+type waiter struct {
+	resource    *core.Resource
+	acquisition *core.Acquisition
+	ticket      int64 // 0 until a node has queued the waiter
+	minority    minorityTimer
+
+	votes     *tally        // of the latest attempt
+	roundTrip time.Duration // how long that attempt took
+}
+
+func (algorithm) NewWaiter(r *core.Resource) core.Waiter {
+	return &waiter{resource: r, acquisition: r.NewAcquisition()}
+}
+
+func (w *waiter) Attempt(ctx context.Context, tokens int) (acquired core.Acquired, err error) {
+	start := time.Now()
+	request := core.AcquireRequest{Tokens: tokens, Wait: true, Ticket: w.ticket}
+	acquired, w.votes, err = round(ctx, w.resource, w.acquisition, request)
+	w.roundTrip = time.Since(start)
+	return acquired, err
+}
+
+func (w *waiter) Await(ctx context.Context) (notified bool) {
+	// The queues agree on the order only if a waiter has the same ticket in all of them. It takes the
+	// highest that it was offered, which puts it behind every waiter that came before it.
+	if w.ticket == 0 {
+		var unanimous bool
+		if w.ticket, unanimous = highestTicket(w.votes); !unanimous {
+			return false // present it at once
+		}
+	}
+
+	// Waiters that each hold a minority would block each other forever. Releasing the nodes lets each
+	// of them pass the lock to the lowest ticket.
+	held := w.acquisition.GrantedNodes()
+	if w.minority.expired(len(held) > 0, w.roundTrip) {
+		w.relinquish(ctx, held)
+		return false
+	}
+
+	return w.acquisition.Await(ctx, w.minority.limit(nextExpiry(w.votes)))
+}
+
+// relinquish releases the nodes that the waiter holds. An ID is never used after its release, so the waiter
+// continues with a new acquisition.
+func (w *waiter) relinquish(ctx context.Context, held []int) {
+	previous := w.acquisition
+	w.acquisition = w.resource.NewAcquisition()
+
+	// The new acquisition joins the queues first, so that the waiter does not lose its turn.
+	votes := newTally(w.resource, w.acquisition.Acquire(core.AcquireRequest{Wait: true, Ticket: w.ticket}))
+	_ = votes.countUntil(ctx, votes.graceOver(), func() bool {
+		held = slices.DeleteFunc(held, votes.heardFrom)
+		return len(held) == 0
+	})
+
+	previous.Release(core.ReleaseRequest{})
+}
+
+// Position returns the waiter's worst position in any queue.
+func (w *waiter) Position() (worst int) {
+	for _, reply := range w.votes.received {
+		worst = max(worst, reply.Position)
+	}
+	return worst
+}
+
+func (w *waiter) Leave() { w.acquisition.Release(core.ReleaseRequest{}) }
+
+// highestTicket returns the highest ticket that a node has issued, or 0 if none has queued the waiter. It
+// also reports whether they all issued the same one.
+func highestTicket(votes *tally) (ticket int64, unanimous bool) {
+	unanimous = true
+	for _, reply := range votes.received {
+		if reply.Status == core.Queued {
+			unanimous = unanimous && (ticket == 0 || reply.Ticket == ticket)
+			ticket = max(ticket, reply.Ticket)
+		}
+	}
+	return ticket, unanimous
+}
+
+// nextExpiry returns how soon some holder expires, or 0 if that is unknown. No notification is sent for an
+// expiry, so waiters have to retry by themselves then.
+func nextExpiry(votes *tally) (soonest time.Duration) {
+	for _, reply := range votes.received {
+		if reply.Status != core.Queued || reply.NextExpiry < 0 {
+			continue
+		}
+		if wait := reply.NextExpiry + time.Millisecond; soonest == 0 || wait < soonest {
+			soonest = wait
+		}
+	}
+	return soonest
+}
+
+// A minorityTimer measures how long a waiter has held a minority of the nodes. Holding one briefly is
+// normal, since a release reaches the nodes one by one.
+type minorityTimer struct {
+	deadline time.Time // zero while the waiter holds no node
+	expiries int
+}
+
+// expired records whether the waiter holds a minority after a round that took roundTrip, and reports
+// whether it is time to relinquish it.
+func (m *minorityTimer) expired(holdsMinority bool, roundTrip time.Duration) bool {
+	switch {
+	case !holdsMinority:
+		m.deadline = time.Time{}
+	case m.deadline.IsZero():
+		m.deadline = time.Now().Add(backoff.Delay(2*roundTrip, m.expiries))
+	case !time.Now().Before(m.deadline):
+		m.deadline = time.Time{}
+		m.expiries++
+		return true
+	}
+	return false
+}
+
+// limit shortens a wait, where 0 means unlimited, so that it ends by the deadline.
+func (m *minorityTimer) limit(wait time.Duration) time.Duration {
+	if m.deadline.IsZero() {
+		return wait
+	}
+	remaining := max(time.Until(m.deadline), time.Millisecond)
+	if wait == 0 {
+		return remaining
+	}
+	return min(wait, remaining)
+}
