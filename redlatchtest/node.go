@@ -5,10 +5,12 @@ import (
 	"crypto/sha1"
 	"encoding/hex"
 	"errors"
+	"net"
 	"regexp"
+	"slices"
 	"strconv"
-	"strings"
 	"sync"
+	"syscall"
 	"time"
 
 	"github.com/redlatch/redlatch/core"
@@ -41,7 +43,7 @@ type listener struct {
 }
 
 // errRefused is what a client says of a server that is not there.
-var errRefused = errors.New("connection refused")
+var errRefused = &net.OpError{Op: "dial", Net: "tcp", Err: syscall.ECONNREFUSED}
 
 // Fail lets every call fail with err until [Node.Recover]. err is a server's reply such as "LOADING ..."; nil: the
 // server cannot be reached. The data stay.
@@ -97,29 +99,17 @@ func (n *Node) Calls(purpose string) int {
 }
 
 // Eval implements [core.Scripter].
-func (n *Node) Eval(ctx context.Context, source string, keys, args []string) ([]int64, error) {
-	return n.script(ctx, "EVAL", source, keys, args)
+func (n *Node) Eval(ctx context.Context, source string, keys, args []string) (any, error) {
+	return core.PipelineOne(ctx, n, core.Call{Command: "EVAL", Script: source, Keys: keys, Args: args})
 }
 
 // EvalSha implements [core.Scripter].
-func (n *Node) EvalSha(ctx context.Context, sha1 string, keys, args []string) ([]int64, error) {
-	return n.script(ctx, "EVALSHA", sha1, keys, args)
+func (n *Node) EvalSha(ctx context.Context, sha1 string, keys, args []string) (any, error) {
+	return core.PipelineOne(ctx, n, core.Call{Command: "EVALSHA", Script: sha1, Keys: keys, Args: args})
 }
 
-func (n *Node) script(ctx context.Context, name, script string, keys, args []string) ([]int64, error) {
-	command := append([]string{name, script, strconv.Itoa(len(keys))}, keys...)
-	replies, err := n.Pipeline(ctx, [][]string{append(command, args...)})
-	if err != nil {
-		return nil, err
-	}
-	return core.Integers(replies[0])
-}
-
-// Punctual implements [core.Pipeliner]: a call ends with its context.
-func (n *Node) Punctual() bool { return true }
-
-// Route implements [core.Pipeliner]: all keys are on one server.
-func (n *Node) Route(string) string { return "" }
+// Route implements [core.Pipeliner]. All keys are on one server.
+func (n *Node) Route(string) (server string, ok bool) { return "", true }
 
 // reached waits while the node hangs, and returns an error if the node fails or ctx ends. It is called with mu held, which it
 // gives up meanwhile.
@@ -140,7 +130,7 @@ func (n *Node) reached(ctx context.Context) error {
 }
 
 // Pipeline implements [core.Pipeliner].
-func (n *Node) Pipeline(ctx context.Context, commands [][]string) ([]any, error) {
+func (n *Node) Pipeline(ctx context.Context, calls []core.Call) ([]any, error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if err := n.reached(ctx); err != nil {
@@ -149,8 +139,9 @@ func (n *Node) Pipeline(ctx context.Context, commands [][]string) ([]any, error)
 	if n.redis == nil {
 		n.start()
 	}
-	replies := make([]any, len(commands))
-	for i, c := range commands {
+	replies := make([]any, len(calls))
+	for i, call := range calls {
+		c := slices.Concat([]string{call.Command, call.Script, strconv.Itoa(len(call.Keys))}, call.Keys, call.Args)
 		replies[i] = n.redis.Do(c...)
 		if _, failed := replies[i].(server.Error); !failed {
 			n.count(c)
@@ -178,11 +169,9 @@ var heading = regexp.MustCompile(`(?m)^-- (\w+)\.lua: `)
 func (n *Node) count(command []string) {
 	purpose := ""
 	switch command[0] {
-	case "SET": // takes a free mutex without a script
-		purpose = "acquire"
 	case "EVAL":
 		if files := heading.FindAllStringSubmatch(command[1], -1); files != nil {
-			purpose = strings.Replace(files[len(files)-1][1], "drop", "release", 1) // drop gives a mutex back that nobody waits for
+			purpose = files[len(files)-1][1]
 		}
 		sum := sha1.Sum([]byte(command[1]))
 		n.purposes[hex.EncodeToString(sum[:])] = purpose

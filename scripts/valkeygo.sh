@@ -14,7 +14,7 @@ for from in adapters/rueidis/*.go; do
 		printf '// Code generated from %s by scripts/valkeygo.sh; DO NOT EDIT.\n\n' "$from"
 		sed -E "/^\/\/ The client's module is /,/^\/\/\$/d
 			s#github.com/redis/rueidis#github.com/valkey-io/valkey-go#; s#adapters/rueidis#adapters/valkeygo#
-			s/\brueidis\.([A-Z])/$client.\1/g; s/\b(Is)?Redis(Err|Error|Result|Message|Nil)\b/\1Valkey\2/g
+			s/\brueidis\.([A-Z])/$client.\1/g; s/\b(Is|Non)?Redis(Err|Error|Result|Message|Nil)\b/\1Valkey\2/g
 			s/redis-([abc]:)/valkey-\1/g; s/^(package|\/\/ Package) rueidis/\1 valkeygo/; s/redlatch: rueidis:/redlatch: valkeygo:/; s/\brueidis\b/valkey-go/g" "$from"
 	} | gofmt >"$to/${file/rueidis/valkeygo}"
 done

@@ -2,113 +2,226 @@ package goredis
 
 import (
 	"context"
+	"crypto/sha1"
+	"encoding/hex"
+	"errors"
 	"fmt"
 	"reflect"
-	"slices"
-	"strconv"
 	"strings"
+	"time"
 
 	"github.com/redis/go-redis/v9"
 
 	"github.com/redlatch/redlatch/core"
 )
 
-// A Client is a *redis.Client, a *redis.ClusterClient, or a type around one of them. Such a
-// type has a method
+// A Client is a *redis.Client, a *redis.ClusterClient, or a wrapper around one of them. A wrapper must have
+// a method
 //
 //	Unwrap() redis.UniversalClient
 //
-// that returns the client underneath, since a type of its own could also choose among
-// databases, as a *redis.Ring does. Check refuses a client without it.
+// that returns the client inside it. Other types are rejected, because they might spread keys over unrelated
+// servers, as a *redis.Ring does.
 type Client interface {
-	Process(ctx context.Context, cmd redis.Cmder) error
+	Pipeline() redis.Pipeliner
 	Subscribe(ctx context.Context, channels ...string) *redis.PubSub
 }
 
-// A Scripter runs scripts on the deployment that a go-redis client is connected
-// to. It is safe for concurrent use.
+// A Scripter runs scripts through a go-redis client. It is safe for concurrent use.
 type Scripter struct {
-	client  Client
-	plain   Client // the client of go-redis underneath; nil if there is none
-	renewal renewal
+	client    Client
+	unwrapped Client               // nil if the client is nil
+	cluster   *redis.ClusterClient // nil unless that is what unwrapped is
 }
 
-var (
-	_ core.Scripter   = (*Scripter)(nil)
-	_ core.Subscriber = (*Scripter)(nil)
-	_ core.Pipeliner  = (*Scripter)(nil)
-	_ core.Checker    = (*Scripter)(nil)
-	_ core.Addresser  = (*Scripter)(nil)
-)
+var _ interface {
+	core.Scripter
+	core.Pipeliner
+	core.Subscriber
+	core.ReplicaWaiter
+	core.Refresher
+	core.Checker
+	core.Addresser
+} = (*Scripter)(nil)
 
-// New returns a Scripter on client, which stays the caller's: the Scripter never
-// closes it. Check says whether the client can serve.
-func New(client Client) *Scripter { return &Scripter{client: client, plain: unwrap(client)} }
+// New returns a Scripter for client. The client still belongs to the caller, and is never closed.
+func New(client Client) *Scripter {
+	s := &Scripter{client: client, unwrapped: unwrap(client)}
+	s.cluster, _ = s.unwrapped.(*redis.ClusterClient)
+	return s
+}
 
-// unwrap returns the client underneath all wrappers, and nil if there is none.
 func unwrap(c Client) Client {
 	for {
 		if v := reflect.ValueOf(c); !v.IsValid() || v.Kind() == reflect.Pointer && v.IsNil() {
 			return nil
 		}
-		w, ok := c.(interface{ Unwrap() redis.UniversalClient })
+		wrapper, ok := c.(interface{ Unwrap() redis.UniversalClient })
 		if !ok {
 			return c
 		}
-		c = w.Unwrap()
+		c = wrapper.Unwrap()
 	}
 }
 
 // EvalSha implements [core.Scripter].
-func (s *Scripter) EvalSha(ctx context.Context, sha1 string, keys, args []string) ([]int64, error) {
-	return s.run(ctx, "EVALSHA", sha1, keys, args)
+func (s *Scripter) EvalSha(ctx context.Context, sha1 string, keys, args []string) (any, error) {
+	return core.PipelineOne(ctx, s, core.Call{Command: "EVALSHA", Script: sha1, Keys: keys, Args: args})
 }
 
 // Eval implements [core.Scripter].
-func (s *Scripter) Eval(ctx context.Context, source string, keys, args []string) ([]int64, error) {
-	return s.run(ctx, "EVAL", source, keys, args)
+func (s *Scripter) Eval(ctx context.Context, source string, keys, args []string) (any, error) {
+	return core.PipelineOne(ctx, s, core.Call{Command: "EVAL", Script: source, Keys: keys, Args: args})
 }
 
-// run sends one command.
-func (s *Scripter) run(ctx context.Context, command, script string, keys, args []string) ([]int64, error) {
-	words := slices.Concat([]string{command, script, strconv.Itoa(len(keys))}, keys, args)
-	replies, err := s.Pipeline(ctx, [][]string{words})
+// Pipeline implements [core.Pipeliner].
+func (s *Scripter) Pipeline(ctx context.Context, calls []core.Call) ([]any, error) {
+	return execute(ctx, s.client.Pipeline(), calls, nil)
+}
+
+// PipelineAndWait implements [core.ReplicaWaiter]. A pipeline has its connection to itself.
+func (s *Scripter) PipelineAndWait(ctx context.Context, calls []core.Call, replicas int, timeout time.Duration) ([]any, int, error) {
+	wait := redis.NewIntCmd(ctx, "WAIT", replicas, timeout.Milliseconds())
+	replies, err := execute(ctx, s.client.Pipeline(), calls, wait)
 	if err != nil {
-		return nil, err
+		return nil, 0, err
 	}
-	return core.Integers(replies[0])
+	return replies, int(wait.Val()), wait.Err()
+}
+
+// execute sends the calls, followed by last unless it is nil.
+func execute(ctx context.Context, pipe redis.Pipeliner, calls []core.Call, last redis.Cmder) ([]any, error) {
+	cmds := make([]*redis.Cmd, len(calls))
+	for i, call := range calls {
+		cmds[i] = newCmd(ctx, call)
+		_ = pipe.Process(ctx, cmds[i]) // it only queues the command
+	}
+	if last != nil {
+		_ = pipe.Process(ctx, last)
+	}
+
+	_, err := pipe.Exec(ctx) // the first error of any command, or that of a hook
+	if err != nil && !isErrorReply(err) {
+		return nil, translate(err)
+	}
+
+	replies := make([]any, len(cmds))
+	for i, cmd := range cmds {
+		reply, err := cmd.Result()
+		switch {
+		case err == nil, errors.Is(err, redis.Nil):
+			replies[i] = reply
+		case isErrorReply(err):
+			replies[i] = translate(err)
+		default:
+			return nil, translate(err)
+		}
+	}
+	return replies, nil
+}
+
+func newCmd(ctx context.Context, call core.Call) *redis.Cmd {
+	const firstKey = 3
+	args := make([]any, firstKey, firstKey+len(call.Keys)+len(call.Args))
+	args[0], args[1], args[2] = call.Command, call.Script, len(call.Keys)
+	if call.Command == "EVAL" {
+		args[1] = scriptSource(call.Script)
+	}
+	for _, key := range call.Keys {
+		args = append(args, key)
+	}
+	for _, arg := range call.Args {
+		args = append(args, arg)
+	}
+
+	cmd := redis.NewCmd(ctx, args...)
+	cmd.SetFirstKeyPos(firstKey) // saves a cluster client from asking the server with COMMAND
+	return cmd
+}
+
+// A scriptSource is sent in full, but hooks that print it show only its digest.
+type scriptSource string
+
+func (s scriptSource) MarshalBinary() ([]byte, error) { return []byte(s), nil }
+
+func (s scriptSource) String() string {
+	digest := sha1.Sum([]byte(s))
+	return "<script " + hex.EncodeToString(digest[:]) + ">"
+}
+
+func isErrorReply(err error) bool {
+	var reply redis.Error
+	return errors.As(err, &reply)
+}
+
+func translate(err error) error {
+	switch {
+	case errors.Is(err, redis.ErrClosed):
+		return fmt.Errorf("%w: %w", core.ErrClosed, err)
+	case errors.Is(err, redis.ErrPoolExhausted):
+		return fmt.Errorf("%w: %w", core.ErrPoolExhausted, err)
+	case strings.HasPrefix(err.Error(), "NOSCRIPT "):
+		return fmt.Errorf("%w: %w", core.ErrNoScript, err)
+	default:
+		return err
+	}
+}
+
+// Route implements [core.Pipeliner].
+func (s *Scripter) Route(key string) (server string, ok bool) {
+	if s.cluster == nil {
+		return "", true
+	}
+	primary, err := s.cluster.MasterForKey(canceled, key)
+	if err != nil {
+		return "", false
+	}
+	return primary.Options().Addr, true
+}
+
+// canceled keeps a cluster client from contacting the servers if it has no slot map yet.
+var canceled = func() context.Context {
+	ctx, cancel := context.WithCancel(context.Background())
+	cancel()
+	return ctx
+}()
+
+// Refresh implements [core.Refresher]. A cluster client would otherwise keep sending to a dead primary for up
+// to a minute.
+func (s *Scripter) Refresh() {
+	if s.cluster != nil {
+		s.cluster.ReloadState(context.Background())
+	}
 }
 
 // Check implements [core.Checker].
 func (s *Scripter) Check() error {
-	switch c := s.plain.(type) {
+	switch c := s.unwrapped.(type) {
 	case nil:
-		return fmt.Errorf("%w: goredis: the client is nil", core.ErrInvalid)
+		return errors.New("the go-redis client is nil")
 	case *redis.Client:
+		return nil
 	case *redis.ClusterClient:
-		// ClusterSlots set means Sentinel or a hand-made map: no READONLY is sent then,
-		// and EVALSHA, no read-only command, goes to the master.
-		if o := c.Options(); o.ReadOnly && o.ClusterSlots == nil {
-			return fmt.Errorf("%w: goredis: a *redis.ClusterClient with ReadOnly, RouteByLatency or RouteRandomly lets a "+
-				"replica run scripts after a failover; use a client without them", core.ErrInvalid)
+		// With ClusterSlots, as under Sentinel, the client sends no READONLY, so replicas reject scripts.
+		if opts := c.Options(); opts.ReadOnly && opts.ClusterSlots == nil {
+			return errors.New("a *redis.ClusterClient with ReadOnly, RouteByLatency or RouteRandomly lets a replica " +
+				"run scripts after a failover; use a client without these options")
 		}
+		return nil
 	default:
-		return fmt.Errorf("%w: goredis: a %T may choose among databases, as a Ring and a MultiDBClient do, and two holders are possible then; "+
-			"use a *redis.Client or a *redis.ClusterClient, and give a type of your own around one a method "+
-			"Unwrap() redis.UniversalClient that returns it", core.ErrInvalid, c)
+		return fmt.Errorf("a %T may move a key to another server, which would allow two holders; use a *redis.Client or "+
+			"a *redis.ClusterClient, or add the method Unwrap() redis.UniversalClient to your wrapper", c)
 	}
-	return nil
 }
 
-// replyError marks a missing script, and a missing password as what it is; all else stays
-// as it is.
-func replyError(err error, text string) error {
-	switch { // not redis.HasErrorPrefix, which looks behind "ERR " too
-	case strings.HasPrefix(text, "NOSCRIPT "):
-		return fmt.Errorf("%w: %w", core.ErrNoScript, err)
-	case strings.HasPrefix(text, "ERR Protocol error: unauthenticated "):
-		// Without a password a server does not read a command of this length.
-		return fmt.Errorf("NOAUTH Authentication required: %w", err)
+// Addr implements [core.Addresser]. For a cluster it lists the seed addresses.
+func (s *Scripter) Addr() string {
+	switch c := s.unwrapped.(type) {
+	case *redis.Client:
+		return c.Options().Addr
+	case *redis.ClusterClient:
+		return strings.Join(c.Options().Addrs, ",")
+	default:
+		return ""
 	}
-	return err
 }

@@ -2,85 +2,152 @@ package redigo
 
 import (
 	"context"
+	"errors"
 	"fmt"
-	"slices"
-	"strconv"
 	"strings"
+	"time"
 
 	"github.com/gomodule/redigo/redis"
 
 	"github.com/redlatch/redlatch/core"
 )
 
-// A Scripter runs scripts on the server that a redigo pool is connected to. It is
-// safe for concurrent use.
+// A Scripter runs scripts through a redigo pool. It is safe for concurrent use.
 type Scripter struct {
-	pool    *redis.Pool
-	addr    string
-	renewal renewal
+	pool *redis.Pool
+	addr string
 }
 
-var (
-	_ core.Scripter   = (*Scripter)(nil)
-	_ core.Subscriber = (*Scripter)(nil)
-	_ core.Pipeliner  = (*Scripter)(nil)
-	_ core.Checker    = (*Scripter)(nil)
-	_ core.Addresser  = (*Scripter)(nil)
-)
+var _ interface {
+	core.Scripter
+	core.Pipeliner
+	core.Subscriber
+	core.ReplicaWaiter
+	core.Checker
+	core.Addresser
+} = (*Scripter)(nil)
 
-// New returns a Scripter on pool, which stays the caller's: the Scripter never
-// closes it. Calls take a connection from the pool and put it back; a
-// subscription has one of its own, made by the pool's dial function and not
-// counted by its MaxActive. Check says whether the pool can serve.
+// New returns a Scripter for pool. The pool still belongs to the caller, and is never closed.
 func New(pool *redis.Pool) *Scripter { return &Scripter{pool: pool} }
 
-// NewAt is New for a pool whose server is at addr, which errors then name: a pool does
-// not tell where it dials.
+// NewAt is like [New], and uses addr in errors and events. A pool does not reveal where it connects to.
 func NewAt(pool *redis.Pool, addr string) *Scripter { return &Scripter{pool: pool, addr: addr} }
 
-// Addr implements [core.Addresser].
-func (s *Scripter) Addr() string { return s.addr }
-
 // EvalSha implements [core.Scripter].
-func (s *Scripter) EvalSha(ctx context.Context, sha1 string, keys, args []string) ([]int64, error) {
-	return s.run(ctx, "EVALSHA", sha1, keys, args)
+func (s *Scripter) EvalSha(ctx context.Context, sha1 string, keys, args []string) (any, error) {
+	return core.PipelineOne(ctx, s, core.Call{Command: "EVALSHA", Script: sha1, Keys: keys, Args: args})
 }
 
 // Eval implements [core.Scripter].
-func (s *Scripter) Eval(ctx context.Context, source string, keys, args []string) ([]int64, error) {
-	return s.run(ctx, "EVAL", source, keys, args)
+func (s *Scripter) Eval(ctx context.Context, source string, keys, args []string) (any, error) {
+	return core.PipelineOne(ctx, s, core.Call{Command: "EVAL", Script: source, Keys: keys, Args: args})
+}
+
+// Route implements [core.Pipeliner]. A pool has one server.
+func (s *Scripter) Route(string) (server string, ok bool) { return "", true }
+
+// Pipeline implements [core.Pipeliner].
+func (s *Scripter) Pipeline(ctx context.Context, calls []core.Call) ([]any, error) {
+	return s.execute(ctx, calls, nil)
+}
+
+// PipelineAndWait implements [core.ReplicaWaiter].
+func (s *Scripter) PipelineAndWait(ctx context.Context, calls []core.Call, replicas int, timeout time.Duration) ([]any, int, error) {
+	replies, err := s.execute(ctx, calls, []any{replicas, timeout.Milliseconds()})
+	if err != nil {
+		return nil, 0, err
+	}
+	acknowledged, err := redis.Int(replies[len(calls)], nil)
+	return replies[:len(calls)], acknowledged, err
+}
+
+// execute sends the calls on one connection, followed by WAIT if there are arguments for it.
+func (s *Scripter) execute(ctx context.Context, calls []core.Call, waitArgs []any) ([]any, error) {
+	conn, err := s.pool.GetContext(ctx)
+	if err != nil {
+		return nil, translate(err)
+	}
+	defer conn.Close()
+
+	// If Send fails, the connection remembers the error and flush returns it.
+	for _, call := range calls {
+		_ = conn.Send(call.Command, arguments(call)...)
+	}
+	if waitArgs != nil {
+		_ = conn.Send("WAIT", waitArgs...)
+	}
+	replies, err := redis.Values(flush(ctx, conn))
+	if err != nil {
+		return nil, translate(err)
+	}
+
+	for i, reply := range replies[:len(calls)] {
+		if err, isError := reply.(redis.Error); isError {
+			replies[i] = translate(err)
+		}
+	}
+	return replies, nil
+}
+
+func arguments(call core.Call) []any {
+	args := make([]any, 0, 2+len(call.Keys)+len(call.Args))
+	args = append(args, call.Script, len(call.Keys))
+	for _, key := range call.Keys {
+		args = append(args, key)
+	}
+	for _, arg := range call.Args {
+		args = append(args, arg)
+	}
+	return args
+}
+
+// flush sends the buffered commands and returns their replies. By default redigo waits for them forever, so
+// the context's deadline serves as the read timeout.
+func flush(ctx context.Context, conn redis.Conn) (any, error) {
+	if deadline, ok := ctx.Deadline(); ok {
+		replies, err := redis.DoWithTimeout(conn, max(time.Until(deadline), time.Nanosecond), "")
+		if err != errTimeoutNotSupported {
+			return replies, err
+		}
+	}
+	return conn.Do("")
+}
+
+// redigo does not export these errors.
+var (
+	_, errTimeoutNotSupported = redis.DoWithTimeout(nil, 0, "")
+
+	poolClosedMessage = func() string {
+		var pool redis.Pool
+		_ = pool.Close()
+		return pool.Get().Err().Error()
+	}()
+)
+
+func translate(err error) error {
+	switch {
+	case errors.Is(err, redis.ErrPoolExhausted):
+		return fmt.Errorf("%w: %w", core.ErrPoolExhausted, err)
+	case err.Error() == poolClosedMessage:
+		return fmt.Errorf("%w: %w", core.ErrClosed, err)
+	case strings.HasPrefix(err.Error(), "NOSCRIPT "):
+		return fmt.Errorf("%w: %w", core.ErrNoScript, err)
+	default:
+		return err
+	}
 }
 
 // Check implements [core.Checker].
 func (s *Scripter) Check() error {
 	switch {
 	case s.pool == nil:
-		return fmt.Errorf("%w: redigo: the pool is nil", core.ErrInvalid)
+		return errors.New("the redigo pool is nil")
 	case s.pool.DialContext == nil && s.pool.Dial == nil:
-		return fmt.Errorf("%w: redigo: the pool has neither DialContext nor Dial", core.ErrInvalid)
+		return errors.New("the redigo pool has neither DialContext nor Dial")
+	default:
+		return nil
 	}
-	return nil
 }
 
-// run sends one command.
-func (s *Scripter) run(ctx context.Context, command, script string, keys, args []string) ([]int64, error) {
-	words := slices.Concat([]string{command, script, strconv.Itoa(len(keys))}, keys, args)
-	replies, err := s.Pipeline(ctx, [][]string{words})
-	if err != nil {
-		return nil, err
-	}
-	return core.Integers(replies[0])
-}
-
-// replyError marks a missing script, and a missing password as what it is; all else
-// stays as it is.
-func replyError(err error, text string) error {
-	switch {
-	case strings.HasPrefix(text, "NOSCRIPT "):
-		return fmt.Errorf("%w: %w", core.ErrNoScript, err)
-	case strings.HasPrefix(text, "ERR Protocol error: unauthenticated "):
-		// Without a password a server does not read a command of this length.
-		return fmt.Errorf("NOAUTH Authentication required: %w", err)
-	}
-	return err
-}
+// Addr implements [core.Addresser].
+func (s *Scripter) Addr() string { return s.addr }

@@ -2,80 +2,127 @@ package rueidis
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"maps"
 	"reflect"
 	"slices"
-	"strconv"
 	"strings"
-	"sync/atomic"
+	"time"
 
 	"github.com/redis/rueidis"
 
 	"github.com/redlatch/redlatch/core"
 )
 
-// A Scripter runs scripts on the deployment that a rueidis client is connected
-// to. It is safe for concurrent use.
-type Scripter struct {
-	client  rueidis.Client
-	answers atomic.Int64           // how many calls have come back in time over shared connections
-	bypass  atomic.Pointer[bypass] // nil: calls share connections
-}
+// A Scripter runs scripts through a rueidis client. It is safe for concurrent use.
+type Scripter struct{ client rueidis.Client }
 
-var (
-	_ core.Scripter   = (*Scripter)(nil)
-	_ core.Subscriber = (*Scripter)(nil)
-	_ core.Pipeliner  = (*Scripter)(nil)
-	_ core.Checker    = (*Scripter)(nil)
-	_ core.Addresser  = (*Scripter)(nil)
-)
+var _ interface {
+	core.Scripter
+	core.Pipeliner
+	core.Subscriber
+	core.ReplicaWaiter
+	core.Checker
+	core.Addresser
+} = (*Scripter)(nil)
 
-// New returns a Scripter on client, which stays the caller's: the Scripter never
-// closes it. Check says whether the client can serve.
-func New(client rueidis.Client) *Scripter {
-	return &Scripter{client: client}
-}
+// New returns a Scripter for client. The client still belongs to the caller, and is never closed.
+func New(client rueidis.Client) *Scripter { return &Scripter{client: client} }
 
 // EvalSha implements [core.Scripter].
-func (s *Scripter) EvalSha(ctx context.Context, sha1 string, keys, args []string) ([]int64, error) {
-	return s.run(ctx, "EVALSHA", sha1, keys, args)
+func (s *Scripter) EvalSha(ctx context.Context, sha1 string, keys, args []string) (any, error) {
+	return core.PipelineOne(ctx, s, core.Call{Command: "EVALSHA", Script: sha1, Keys: keys, Args: args})
 }
 
 // Eval implements [core.Scripter].
-func (s *Scripter) Eval(ctx context.Context, source string, keys, args []string) ([]int64, error) {
-	return s.run(ctx, "EVAL", source, keys, args)
+func (s *Scripter) Eval(ctx context.Context, source string, keys, args []string) (any, error) {
+	return core.PipelineOne(ctx, s, core.Call{Command: "EVAL", Script: source, Keys: keys, Args: args})
+}
+
+// Route implements [core.Pipeliner]. A cluster client does not reveal which server has a key. It then gets
+// the calls one by one, and pipelines them by itself.
+func (s *Scripter) Route(string) (server string, ok bool) {
+	return "", s.client.Mode() != rueidis.ClientModeCluster
+}
+
+// Pipeline implements [core.Pipeliner].
+//
+// It hides the context's deadline from the client, which would close the connection when that passes, and
+// with it fail the application's own commands. The client's ConnWriteTimeout ends the call instead.
+func (s *Scripter) Pipeline(ctx context.Context, calls []core.Call) ([]any, error) {
+	return decode(s.client.DoMulti(context.WithoutCancel(ctx), s.commands(calls)...))
+}
+
+// PipelineAndWait implements [core.ReplicaWaiter]. It uses a dedicated connection, since WAIT would block
+// every command on a shared one.
+func (s *Scripter) PipelineAndWait(ctx context.Context, calls []core.Call, replicas int, timeout time.Duration) ([]any, int, error) {
+	conn, release := s.client.Dedicate()
+	defer release()
+
+	wait := conn.B().Wait().Numreplicas(int64(replicas)).Timeout(timeout.Milliseconds()).Build()
+	results := conn.DoMulti(ctx, append(s.commands(calls), wait)...)
+	replies, err := decode(results[:len(calls)])
+	if err != nil {
+		return nil, 0, err
+	}
+	acknowledged, err := results[len(calls)].AsInt64()
+	return replies, int(acknowledged), err
+}
+
+func (s *Scripter) commands(calls []core.Call) []rueidis.Completed {
+	cmds := make([]rueidis.Completed, len(calls))
+	for i, call := range calls {
+		numKeys := int64(len(call.Keys))
+		if call.Command == "EVAL" {
+			cmds[i] = s.client.B().Eval().Script(call.Script).Numkeys(numKeys).Key(call.Keys...).Arg(call.Args...).Build()
+		} else {
+			cmds[i] = s.client.B().Evalsha().Sha1(call.Script).Numkeys(numKeys).Key(call.Keys...).Arg(call.Args...).Build()
+		}
+	}
+	return cmds
+}
+
+func decode(results []rueidis.RedisResult) ([]any, error) {
+	replies := make([]any, len(results))
+	for i, result := range results {
+		if err := result.NonRedisError(); errors.Is(err, rueidis.ErrClosing) {
+			return nil, fmt.Errorf("%w: %w", core.ErrClosed, err)
+		} else if err != nil {
+			return nil, err
+		}
+
+		reply, err := result.ToAny()
+		if err != nil && !rueidis.IsRedisNil(err) {
+			reply = errorReply(result, err)
+		}
+		replies[i] = reply
+	}
+	return replies, nil
+}
+
+func errorReply(result rueidis.RedisResult, err error) error {
+	message, _ := result.ToMessage()
+	text, _ := message.ToString()
+	switch {
+	case strings.HasPrefix(text, "NOSCRIPT "):
+		return fmt.Errorf("%w: %w", core.ErrNoScript, err)
+	case strings.HasPrefix(text, "ERR "):
+		return fmt.Errorf("ERR %w", err) // the client removes this code
+	default:
+		return err
+	}
 }
 
 // Check implements [core.Checker].
 func (s *Scripter) Check() error {
 	if v := reflect.ValueOf(s.client); !v.IsValid() || v.Kind() == reflect.Pointer && v.IsNil() {
-		return fmt.Errorf("%w: rueidis: the client is nil", core.ErrInvalid)
+		return errors.New("the rueidis client is nil")
 	}
 	return nil
 }
 
-// run sends one command.
-func (s *Scripter) run(ctx context.Context, command, script string, keys, args []string) ([]int64, error) {
-	words := slices.Concat([]string{command, script, strconv.Itoa(len(keys))}, keys, args)
-	replies, err := s.Pipeline(ctx, [][]string{words})
-	if err != nil {
-		return nil, err
-	}
-	return core.Integers(replies[0])
-}
-
-// replyError marks a missing script, and a missing password as what it is, and puts back the code that the
-// client has cut off. All else stays as it is.
-func replyError(err error, text string) error {
-	if strings.HasPrefix(text, "ERR ") {
-		err = fmt.Errorf("ERR %w", err)
-	}
-	switch {
-	case strings.HasPrefix(text, "NOSCRIPT "):
-		return fmt.Errorf("%w: %w", core.ErrNoScript, err)
-	case strings.HasPrefix(text, "ERR Protocol error: unauthenticated "):
-		// Without a password a server does not read a command of this length.
-		return fmt.Errorf("NOAUTH Authentication required: %w", err)
-	}
-	return err
+// Addr implements [core.Addresser]. For a cluster it lists all servers.
+func (s *Scripter) Addr() string {
+	return strings.Join(slices.Sorted(maps.Keys(s.client.Nodes())), ",")
 }
