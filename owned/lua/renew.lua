@@ -1,0 +1,19 @@
+-- renew.lua: sets the TTL of an owned lock. It never acquires the mutex.
+--
+-- A delayed request for a short TTL must not undo a later request for a long one. So the TTL may get shorter
+-- only if it has not been changed since the caller read the record on this node.
+--
+-- Replies OK, or REFUSED if id does not hold the mutex.
+
+local ttl, stateTTL, versionRead = tonumber(ARGV[2]), ARGV[3], ARGV[4]
+
+local record = redis.call('HMGET', recordKey, 'id', 'version')
+if not holds(id) or record[1] ~= id then return REFUSED end
+
+if record[2] ~= versionRead then ttl = math.max(ttl, timeLeft(id)) end
+replace(id, id, integer(ttl))
+redis.call('HINCRBY', recordKey, 'version', '1')
+keepRecord(ttl, stateTTL)
+
+openQueue().notifyFirst()
+return OK

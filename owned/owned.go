@@ -1,0 +1,300 @@
+// Package owned provides locks that belong to an owner chosen by the caller, rather than to a process. One
+// process can acquire such a lock and another can renew or release it, as the steps of a CI pipeline or the
+// replicas behind an HTTP API do.
+//
+//	lock := owned.New(locks.Client(), "deploy/prod")
+//	record, err := lock.Acquire(ctx, "pipeline-4711", time.Hour, nil)
+//	...
+//	err = lock.Release(ctx, "pipeline-4711") // possibly in another process
+//
+// An owned lock excludes the ordinary mutex with the same name, has fencing tokens from the same sequence,
+// and works on one node or on a majority of several. It has no lease, because no process can know that it is
+// still held. Nothing extends it, and closing the provider does not release it.
+//
+// An owner is an identifier, not a secret: anyone who can reach the servers can read it.
+package owned
+
+import (
+	"context"
+	_ "embed"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/redlatch/redlatch/core"
+	"github.com/redlatch/redlatch/internal/backoff"
+	"github.com/redlatch/redlatch/internal/failure"
+	"github.com/redlatch/redlatch/internal/tuning"
+	"github.com/redlatch/redlatch/redlock"
+)
+
+var (
+	//go:embed lua/record.lua
+	recordLua string
+	//go:embed lua/commit.lua
+	commitLua string
+	//go:embed lua/read.lua
+	readLua string
+	//go:embed lua/renew.lua
+	renewLua string
+	//go:embed lua/remove.lua
+	removeLua string
+
+	spec = func() core.Spec {
+		s := redlock.MutexSpec()
+		s.Mode, s.ModeInID, s.ExtraKey = "owned", true, "owner"
+		return s
+	}()
+
+	commitScript = spec.Kind.Script(recordLua + commitLua)
+	readScript   = spec.Kind.Script(recordLua + readLua)
+	renewScript  = spec.Kind.Script(recordLua + renewLua)
+	removeScript = spec.Kind.Script(recordLua + removeLua)
+)
+
+// The limits on the size of an owner and of a lock's data, in bytes.
+const (
+	MaxOwnerSize = 512
+	MaxDataSize  = 16 << 10
+)
+
+// ErrNotLocked means that the lock is free.
+var ErrNotLocked = errors.New("not locked")
+
+// A Record describes the holder of a lock.
+type Record struct {
+	// Owner is the owner that was passed to Acquire. It is empty if the lock is held as an ordinary mutex,
+	// and then only ValidUntil is set.
+	Owner string
+
+	Data  []byte // as passed to Acquire
+	Token int64  // the fencing token; see [core.Lease.Token]
+
+	// ValidUntil is the time, on this machine's clock, before which the lock does not expire. It is zero if
+	// another library has stored the lock without a TTL.
+	ValidUntil time.Time
+}
+
+// A HeldError reports that an operation failed because of the lock's holder. It wraps [core.ErrNotAcquired].
+type HeldError struct {
+	// Holder is the zero Record if the lock kept changing hands while Acquire tried to read it.
+	Holder Record
+
+	// SameOwner reports that Acquire found the lock held by the owner that it was called with, for example
+	// because an earlier call succeeded without the caller learning of it.
+	SameOwner bool
+}
+
+// Error names the owner, but never includes the data.
+func (e *HeldError) Error() string {
+	switch {
+	case e.SameOwner:
+		return fmt.Sprintf("already held by the same owner, %q", e.Holder.Owner)
+	case e.Holder.Owner != "":
+		return fmt.Sprintf("held by %q", e.Holder.Owner)
+	default:
+		return core.ErrNotAcquired.Error()
+	}
+}
+
+// Unwrap returns [core.ErrNotAcquired].
+func (e *HeldError) Unwrap() error { return core.ErrNotAcquired }
+
+// A Lock is an owned lock. It is stateless and safe for concurrent use.
+//
+// If too many nodes fail to reach a quorum, its methods return an error that wraps a [core.NodeError] for each.
+// An owner that is empty or too long, a TTL outside the range of [core.LockOptions], and data that is too
+// large are rejected with [core.ErrInvalid] before anything is sent.
+type Lock struct {
+	client   *core.Client
+	resource *core.Resource
+}
+
+// New returns the owned lock with the given name, which may be any string. It does not contact the nodes.
+func New(client *core.Client, name string) *Lock {
+	return &Lock{client, client.NewResource(&spec, name)}
+}
+
+// Name returns the name that the lock was created with.
+func (l *Lock) Name() string { return l.resource.Name() }
+
+// Acquire acquires the lock for owner, for ttl, and stores data with it. It does not wait, and takes two round
+// trips. If the lock is held, even by the same owner, the error wraps a [*HeldError].
+func (l *Lock) Acquire(ctx context.Context, owner string, ttl time.Duration, data []byte) (Record, error) {
+	if err := errors.Join(l.checkOwner(owner), l.checkTTL(ttl), l.checkData(data)); err != nil {
+		return Record{}, err
+	}
+
+	for attempt := 0; ; attempt++ {
+		start := time.Now()
+		record, err := l.tryAcquire(ctx, owner, ttl, data)
+		if !errors.Is(err, core.ErrNotAcquired) {
+			return record, err
+		}
+
+		// The holder may have left since, or may not have stored its record yet.
+		holder, err := l.read(ctx)
+		if err != nil {
+			return Record{}, err
+		}
+		if holder.isSettled() || attempt == tuning.SplitVoteRetries {
+			return Record{}, l.resource.Wrap(&HeldError{Holder: holder.Record, SameOwner: holder.Owner == owner})
+		}
+		backoff.Sleep(ctx, backoff.Delay(time.Since(start), attempt))
+	}
+}
+
+// tryAcquire acquires the mutex for a short time, and then commits the record and the full TTL. If this
+// process dies in between, or a request arrives late, the lock is thus not blocked for long without an owner.
+func (l *Lock) tryAcquire(ctx context.Context, owner string, ttl time.Duration, data []byte) (Record, error) {
+	opts := l.client.Options()
+	provisional, err := l.resource.With(core.LockOptions{TTL: min(ttl, 3*opts.Timeout)})
+	if err != nil {
+		return Record{}, err
+	}
+
+	start := time.Now()
+	acquired, err := provisional.TryAcquire(ctx)
+	if err != nil {
+		return Record{}, err
+	}
+	id := acquired.Acquisition.ID()
+
+	args := []string{id, millis(ttl), millis(ttl + opts.TokenRetention), owner, string(data), strconv.FormatInt(acquired.Token, 10)}
+	err = l.write(ctx, core.RunRequest{Script: commitScript, Args: args, Replicate: true})
+	record := Record{Owner: owner, Data: slices.Clone(data), Token: acquired.Token, ValidUntil: start.Add(core.Validity(ttl))}
+	if errors.Is(err, ErrNotLocked) || (err == nil && !time.Now().Before(record.ValidUntil)) {
+		err = l.resource.Wrap(fmt.Errorf("%w: the lock expired or was removed while it was being acquired", core.ErrLost))
+	}
+	if err != nil {
+		acquired.Acquisition.Release(core.ReleaseRequest{})
+		return Record{}, err
+	}
+
+	acquired.Acquisition.Stop()
+	return record, nil
+}
+
+// Renew sets the remaining lifetime of owner's lock to ttl, which may be longer or shorter than what is left.
+// It never acquires the lock. The error wraps [ErrNotLocked] if the lock is free or has been revoked, and a
+// [*HeldError] if someone else holds it.
+func (l *Lock) Renew(ctx context.Context, owner string, ttl time.Duration) (Record, error) {
+	if err := errors.Join(l.checkOwner(owner), l.checkTTL(ttl)); err != nil {
+		return Record{}, err
+	}
+	holder, err := l.readOwnedBy(ctx, owner)
+	if err != nil {
+		return Record{}, err
+	}
+
+	holder.ValidUntil = time.Now().Add(core.Validity(ttl))
+	args := []string{holder.id, millis(ttl), millis(ttl + l.client.Options().TokenRetention)}
+	if err := l.write(ctx, core.RunRequest{Script: renewScript, Args: args, NodeArgs: holder.versions, Replicate: true}); err != nil {
+		return Record{}, err
+	}
+	return holder.Record, nil
+}
+
+// Release releases owner's lock. The error wraps [ErrNotLocked] if the lock is free, and a [*HeldError] if
+// someone else holds it.
+//
+// Unlike the release of a lease, it is not retried in the background. After a [core.NodeError], call it again.
+func (l *Lock) Release(ctx context.Context, owner string) error {
+	if err := l.checkOwner(owner); err != nil {
+		return err
+	}
+	holder, err := l.readOwnedBy(ctx, owner)
+	if err != nil {
+		return err
+	}
+	return l.remove(ctx, holder.id)
+}
+
+// ForceRelease releases the lock whoever owns it, and returns the record that it removed. The error wraps
+// [ErrNotLocked] if the lock is free. If it is held as an ordinary mutex, whose holder would go on working, the
+// error wraps a [*HeldError]; use package admin for that.
+func (l *Lock) ForceRelease(ctx context.Context) (Record, error) {
+	holder, err := l.readHeld(ctx)
+	if err != nil {
+		return Record{}, err
+	}
+	if holder.Owner == "" {
+		return Record{}, l.resource.Wrap(&HeldError{Holder: holder.Record})
+	}
+	if err := l.remove(ctx, holder.id); err != nil {
+		return Record{}, err
+	}
+	return holder.Record, nil
+}
+
+// Get returns the record of the lock's holder. The error wraps [ErrNotLocked] if the lock is free.
+func (l *Lock) Get(ctx context.Context) (Record, error) {
+	holder, err := l.readHeld(ctx)
+	return holder.Record, err
+}
+
+func (l *Lock) remove(ctx context.Context, id string) error {
+	args := []string{id, millis(l.client.Options().TokenRetention)}
+	_, err := l.resource.Run(ctx, core.RunRequest{Script: removeScript, Args: args})
+	return err
+}
+
+// write runs a script that replies OK or REFUSED, and returns nil if a majority replied OK.
+func (l *Lock) write(ctx context.Context, req core.RunRequest) error {
+	results, err := l.resource.Run(ctx, req)
+	if err != nil {
+		return err
+	}
+
+	confirmed := 0
+	var failures []error
+	for _, result := range results {
+		if result.Err != nil {
+			failures = append(failures, result.Err)
+		} else if result.Value == any(int64(core.OK)) {
+			confirmed++
+		}
+	}
+
+	switch quorum := l.resource.Quorum(); {
+	case confirmed >= quorum:
+		return nil
+	case confirmed+len(failures) >= quorum:
+		return l.resource.Wrap(failure.Join(failures...))
+	default:
+		return l.resource.Wrap(ErrNotLocked)
+	}
+}
+
+func (l *Lock) checkOwner(owner string) error {
+	if owner == "" || len(owner) > MaxOwnerSize {
+		return l.invalidf("the owner has %d bytes; it must have between 1 and %d", len(owner), MaxOwnerSize)
+	}
+	return nil
+}
+
+func (l *Lock) checkTTL(ttl time.Duration) error {
+	if ttl == 0 {
+		return l.invalidf("the TTL is 0; an owned lock must expire")
+	}
+	_, err := l.resource.With(core.LockOptions{TTL: ttl})
+	return err
+}
+
+func (l *Lock) checkData(data []byte) error {
+	if len(data) > MaxDataSize {
+		return l.invalidf("the data has %d bytes; it may have at most %d", len(data), MaxDataSize)
+	}
+	return nil
+}
+
+func (l *Lock) invalidf(format string, args ...any) error {
+	return l.resource.Wrap(fmt.Errorf("%w: %s", core.ErrInvalid, fmt.Sprintf(format, args...)))
+}
+
+// millis formats d in milliseconds, rounding up.
+func millis(d time.Duration) string {
+	return strconv.FormatInt((d + time.Millisecond - 1).Milliseconds(), 10)
+}
