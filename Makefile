@@ -59,12 +59,12 @@ packages: ## make programs, a Debian package and an image of this commit, in TO=
 
 .PHONY: bench
 bench: ## lock and unlock beside the bare clients, call by call
-	@cd bench && go test -run '^$$' -bench . -benchtime $(or $(FOR),2s)
+	@cd tests/bench && go test -run '^$$' -bench . -benchtime $(or $(FOR),2s)
 
 .PHONY: instructions
 instructions: ## count what redis-server executes for lock and unlock, under valgrind
-	@cd bench && go run ./cmd/instructions
+	@cd tests/bench && go run ./cmd/instructions
 
 .PHONY: bench-peers
 bench-peers: ## measure beside other libraries, twelve minutes, and write docs/benchmarks.md and bench/results.md
-	@cd bench && go run ./cmd/peers
+	@cd tests/bench && go run ./cmd/peers

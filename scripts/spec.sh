@@ -3,7 +3,7 @@
 # each breakage that a model lists must break it, and a short way there is printed. Arguments: models; none: all.
 # DEEP=1 takes the larger bounds, too.
 set -euo pipefail
-cd "$(dirname "$0")/../spec"
+cd "$(dirname "$0")/../tests/spec"
 command -v spin >/dev/null || { echo 'spin is missing; it is a package of Debian' >&2; exit 1; }
 spec=$PWD
 tmp=$(mktemp -d)
@@ -37,7 +37,7 @@ story() { # MODEL DEFINITION
 
 [ $# -gt 0 ] || set -- $(ls ./*.pml | sed 's,./,,; s,.pml,,')
 if [ $# -gt 1 ]; then # two at a time, told in their order
-	printf '%s\n' "$@" | xargs -P 2 -I '{}' sh -c "'$spec/../scripts/spec.sh' '{}' >'$tmp/{}' 2>&1" || failed=yes
+	printf '%s\n' "$@" | xargs -P 2 -I '{}' sh -c "'$spec/../../scripts/spec.sh' '{}' >'$tmp/{}' 2>&1" || failed=yes
 	for model; do cat "$tmp/$model"; done
 	exit ${failed:+1}
 fi

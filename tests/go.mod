@@ -88,7 +88,7 @@ replace github.com/redlatch/redlatch/adapters/goredis => ../adapters/goredis
 
 replace github.com/redlatch/redlatch/conformance/redistest => ../conformance/redistest
 
-replace github.com/redlatch/redlatch/otel => ../otel
+replace github.com/redlatch/redlatch/contrib/otel => ../contrib/otel
 
 replace github.com/redlatch/redlatch/adapters/redigo => ../adapters/redigo
 
@@ -107,7 +107,7 @@ require (
 	github.com/redlatch/redlatch/adapters/redigo v0.0.0
 	github.com/redlatch/redlatch/adapters/rueidis v0.0.0
 	github.com/redlatch/redlatch/adapters/valkeygo v0.0.0
-	github.com/redlatch/redlatch/otel v0.0.0-00010101000000-000000000000
+	github.com/redlatch/redlatch/contrib/otel v0.0.0-00010101000000-000000000000
 	github.com/redlatch/redlatch/redlatchtest v0.0.0
 	github.com/valkey-io/valkey-go v1.0.80
 	go.opentelemetry.io/otel/exporters/prometheus v0.70.0

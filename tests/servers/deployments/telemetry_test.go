@@ -25,7 +25,7 @@ import (
 	"github.com/redlatch/redlatch/conformance/redistest"
 	"github.com/redlatch/redlatch/core"
 	"github.com/redlatch/redlatch/observe"
-	"github.com/redlatch/redlatch/otel"
+	"github.com/redlatch/redlatch/contrib/otel"
 	"github.com/redlatch/redlatch/tests/testkit/clients"
 )
 

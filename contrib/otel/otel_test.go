@@ -20,7 +20,7 @@ import (
 
 	"github.com/redlatch/redlatch"
 	"github.com/redlatch/redlatch/internal/leaktest"
-	"github.com/redlatch/redlatch/otel"
+	"github.com/redlatch/redlatch/contrib/otel"
 	"github.com/redlatch/redlatch/redlatchtest"
 )
 

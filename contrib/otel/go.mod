@@ -1,4 +1,4 @@
-module github.com/redlatch/redlatch/otel
+module github.com/redlatch/redlatch/contrib/otel
 
 go 1.26.0
 
@@ -25,6 +25,6 @@ require (
 )
 
 replace (
-	github.com/redlatch/redlatch => ..
-	github.com/redlatch/redlatch/redlatchtest => ../redlatchtest
+	github.com/redlatch/redlatch => ../..
+	github.com/redlatch/redlatch/redlatchtest => ../../redlatchtest
 )

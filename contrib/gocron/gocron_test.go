@@ -11,7 +11,7 @@ import (
 	cron "github.com/go-co-op/gocron/v2"
 
 	"github.com/redlatch/redlatch"
-	"github.com/redlatch/redlatch/gocron"
+	"github.com/redlatch/redlatch/contrib/gocron"
 	"github.com/redlatch/redlatch/redlatchtest"
 )
 

@@ -1,4 +1,4 @@
-module github.com/redlatch/redlatch/gocron
+module github.com/redlatch/redlatch/contrib/gocron
 
 go 1.26.0
 
@@ -17,6 +17,6 @@ require (
 )
 
 replace (
-	github.com/redlatch/redlatch => ..
-	github.com/redlatch/redlatch/redlatchtest => ../redlatchtest
+	github.com/redlatch/redlatch => ../..
+	github.com/redlatch/redlatch/redlatchtest => ../../redlatchtest
 )

@@ -19,7 +19,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/redlatch/redlatch/bench"
+	"github.com/redlatch/redlatch/tests/bench"
 )
 
 func main() {

@@ -1,23 +1,23 @@
-module github.com/redlatch/redlatch/bench
+module github.com/redlatch/redlatch/tests/bench
 
 go 1.26.0
 
 // Only tests of redsync import it; the version that it asks for is not served.
 replace github.com/redis/rueidis/rueidiscompat => github.com/redis/rueidis/rueidiscompat v1.0.69
 
-replace github.com/redlatch/redlatch => ..
+replace github.com/redlatch/redlatch => ../..
 
-replace github.com/redlatch/redlatch/redlatchtest => ../redlatchtest
+replace github.com/redlatch/redlatch/redlatchtest => ../../redlatchtest
 
-replace github.com/redlatch/redlatch/adapters/goredis => ../adapters/goredis
+replace github.com/redlatch/redlatch/adapters/goredis => ../../adapters/goredis
 
-replace github.com/redlatch/redlatch/adapters/redigo => ../adapters/redigo
+replace github.com/redlatch/redlatch/adapters/redigo => ../../adapters/redigo
 
-replace github.com/redlatch/redlatch/adapters/rueidis => ../adapters/rueidis
+replace github.com/redlatch/redlatch/adapters/rueidis => ../../adapters/rueidis
 
-replace github.com/redlatch/redlatch/conformance/redistest => ../conformance/redistest
+replace github.com/redlatch/redlatch/conformance/redistest => ../../conformance/redistest
 
-replace github.com/redlatch/redlatch/otel => ../otel
+replace github.com/redlatch/redlatch/contrib/otel => ../../otel
 
 require (
 	github.com/bsm/redislock v0.9.4
@@ -30,7 +30,7 @@ require (
 	github.com/redlatch/redlatch/adapters/redigo v0.0.0
 	github.com/redlatch/redlatch/adapters/rueidis v0.0.0
 	github.com/redlatch/redlatch/conformance/redistest v0.0.0-00010101000000-000000000000
-	github.com/redlatch/redlatch/otel v0.0.0-00010101000000-000000000000
+	github.com/redlatch/redlatch/contrib/otel v0.0.0-00010101000000-000000000000
 	go.opentelemetry.io/otel/sdk v1.48.0
 	go.opentelemetry.io/otel/sdk/metric v1.48.0
 )

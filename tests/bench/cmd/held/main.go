@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/redlatch/redlatch"
-	"github.com/redlatch/redlatch/bench"
+	"github.com/redlatch/redlatch/tests/bench"
 )
 
 func main() {

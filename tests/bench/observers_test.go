@@ -11,7 +11,7 @@ import (
 
 	"github.com/redlatch/redlatch"
 	"github.com/redlatch/redlatch/observe"
-	"github.com/redlatch/redlatch/otel"
+	"github.com/redlatch/redlatch/contrib/otel"
 )
 
 // observed returns this project's library on go-redis without an observer, with a log, with a log that has

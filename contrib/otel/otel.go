@@ -11,7 +11,7 @@ import (
 	"github.com/redlatch/redlatch/observe"
 )
 
-const scope = "github.com/redlatch/redlatch/otel"
+const scope = "github.com/redlatch/redlatch/contrib/otel"
 
 // Options says where traces and metrics go. nil and zero fields mean the defaults.
 type Options struct {
