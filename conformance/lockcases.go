@@ -11,7 +11,6 @@ import (
 
 	"github.com/redlatch/redlatch"
 	"github.com/redlatch/redlatch/core"
-	"github.com/redlatch/redlatch/internal/cluster"
 )
 
 const (
@@ -271,7 +270,7 @@ func extension(c *trial, k lockKind) {
 // outlast waits until an extension has been confirmed that was sent when nothing could
 // have been left of the lease as it is now.
 func (c *trial) outlast(lease *redlatch.Lease, o *redlatch.Options) {
-	past := time.Now().Add(o.Expiry + o.Expiry - cluster.Drift(o.Expiry))
+	past := time.Now().Add(o.Expiry + core.Validity(o.Expiry))
 	c.until("an extension of the lease an Expiry later", func() bool {
 		return lease.ValidUntil().After(past) || lease.Context().Err() != nil
 	})

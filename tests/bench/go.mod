@@ -17,7 +17,7 @@ replace github.com/redlatch/redlatch/adapters/rueidis => ../../adapters/rueidis
 
 replace github.com/redlatch/redlatch/conformance/redistest => ../../conformance/redistest
 
-replace github.com/redlatch/redlatch/contrib/otel => ../../otel
+replace github.com/redlatch/redlatch/contrib/otel => ../../contrib/otel
 
 require (
 	github.com/bsm/redislock v0.9.4

@@ -10,8 +10,8 @@ import (
 	"go.opentelemetry.io/otel/sdk/trace"
 
 	"github.com/redlatch/redlatch"
-	"github.com/redlatch/redlatch/observe"
 	"github.com/redlatch/redlatch/contrib/otel"
+	"github.com/redlatch/redlatch/observe"
 )
 
 // observed returns this project's library on go-redis without an observer, with a log, with a log that has

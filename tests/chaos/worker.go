@@ -116,7 +116,6 @@ func options(t task) *redlatch.Options {
 	return &redlatch.Options{
 		Expiry: t.Expiry, MinValidity: t.Expiry * 2 / 3, ExtensionCadence: t.Expiry / 4, RestartGuard: t.Guard,
 		MinBusyWait: 5 * time.Millisecond, MaxBusyWait: 300 * time.Millisecond,
-		GrantByMessage: (len(t.Addrs) == 1 || t.On != "") && t.Guard == 0 && t.Seed%3 == 0,
 	}
 }
 

@@ -37,7 +37,7 @@ func (c *chance) Below(d time.Duration) time.Duration {
 }
 
 // Bits implements [random.Source].
-func (c *chance) Bits() (b [16]byte) {
+func (c *chance) Bits() (b [8]byte) {
 	c.shuffle.yield()
 	now := time.Now()
 	c.mu.Lock()
@@ -48,6 +48,5 @@ func (c *chance) Bits() (b [16]byte) {
 	c.ids++
 	d := c.dice.Named("id").Of(uint64(now.UnixNano()), c.ids)
 	binary.BigEndian.PutUint64(b[:8], uint64(d))
-	binary.BigEndian.PutUint64(b[8:], uint64(d.Of(1)))
 	return b
 }

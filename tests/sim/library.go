@@ -40,7 +40,6 @@ func (r *run) open(cl *Client) error {
 	lib, err := redlatch.New(&redlatch.Options{
 		Expiry: r.expiry(cl), ExtensionCadence: r.plan.Cadence, MaxBusyWait: r.plan.MaxBusyWait,
 		RestartGuard: r.plan.Guard, Label: cl.name(),
-		GrantByMessage: r.plan.ByMessage && r.plan.Nodes == 1 && r.plan.Guard == 0 && cl.Index%3 != 2,
 	}, r.nodes(cl)...)
 	if err != nil {
 		return err

@@ -101,64 +101,40 @@ func (l *Link) dead() bool {
 }
 
 // EvalSha implements core.Scripter.
-func (l *Link) EvalSha(ctx context.Context, sha1 string, keys, args []string) ([]int64, error) {
-	return l.script(ctx, "EVALSHA", sha1, keys, args)
+func (l *Link) EvalSha(ctx context.Context, sha1 string, keys, args []string) (any, error) {
+	return core.PipelineOne(ctx, l, core.Call{Command: "EVALSHA", Script: sha1, Keys: keys, Args: args})
 }
 
 // Eval implements core.Scripter.
-func (l *Link) Eval(ctx context.Context, source string, keys, args []string) ([]int64, error) {
-	return l.script(ctx, "EVAL", source, keys, args)
+func (l *Link) Eval(ctx context.Context, source string, keys, args []string) (any, error) {
+	return core.PipelineOne(ctx, l, core.Call{Command: "EVAL", Script: source, Keys: keys, Args: args})
 }
-
-func (l *Link) script(ctx context.Context, cmd, script string, keys, args []string) ([]int64, error) {
-	replies, err := l.call(ctx, [][]string{slices.Concat([]string{cmd, script, strconv.Itoa(len(keys))}, keys, args)})
-	if err != nil {
-		return nil, err
-	}
-	return core.Integers(replies[0])
-}
-
-// Punctual implements core.Pipeliner.
-func (l *Link) Punctual() bool { return l.client.HonoursCtx }
 
 // Route implements core.Pipeliner.
-func (l *Link) Route(string) string { return "" }
+func (l *Link) Route(string) (server string, ok bool) { return "", true }
 
-// Pipeline implements core.Pipeliner.
-func (l *Link) Pipeline(ctx context.Context, commands [][]string) ([]any, error) {
-	return Together(ctx, commands, l.call)
+// Pipeline implements core.Pipeliner. The calls share one connection, and so one fate.
+func (l *Link) Pipeline(ctx context.Context, calls []core.Call) ([]any, error) {
+	commands := make([][]string, len(calls))
+	for i, c := range calls {
+		commands[i] = slices.Concat([]string{c.Command, c.Script, strconv.Itoa(len(c.Keys))}, c.Keys, c.Args)
+	}
+	return l.call(ctx, commands)
 }
 
-// Together makes the calls that a pipeline consists of, each a script or the plain commands for one lock, by a function.
-// They are under way together, and come back when the last one does. What befalls one does not depend on whose caller
-// makes them, nor on their order; but if the connection fails one of them, it fails all.
-func Together(ctx context.Context, commands [][]string, call func(context.Context, [][]string) ([]any, error)) ([]any, error) {
-	replies, errs := make([]any, len(commands)), make([]error, len(commands))
-	var wg sync.WaitGroup
-	for i, end := 0, 0; i < len(commands); i = end {
-		for end = i + 1; end < len(commands) && slices.Contains(follow, commands[end][0]); end++ {
-		}
-		as := ctx
-		if end-i < len(commands) {
-			as = calledBy(ctx, 0)
-		}
-		wg.Go(func() {
-			own, err := call(as, commands[i:end])
-			copy(replies[i:], own)
-			errs[i] = err
-		})
+// integers returns the integers at the top level of a reply.
+func integers(reply any) (all []int64) {
+	array, isArray := reply.([]any)
+	if !isArray {
+		array = []any{reply}
 	}
-	wg.Wait()
-	for _, err := range errs {
-		if err != nil {
-			return nil, err
+	for _, element := range array {
+		if n, ok := element.(int64); ok {
+			all = append(all, n)
 		}
 	}
-	return replies, nil
+	return all
 }
-
-// follow are the plain commands that do not come first in a call.
-var follow = []string{"ZADD", "PEXPIRE", "ZCARD"}
 
 // WallClock is what the library reads as the client's wall clock.
 func (l *Link) WallClock() time.Time {
@@ -360,7 +336,7 @@ func (l *Link) execute(d Dice, label string, epoch int, commands [][]string) (a 
 		if err != nil {
 			return answer{err: err}
 		}
-		own, _ := core.Integers(reply)
+		own := integers(reply)
 		a.replies, numbers = append(a.replies, reply), append(numbers, own...)
 	}
 	l.cluster.trace.add(time.Now(), label, numbers...)

@@ -6,7 +6,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/redlatch/redlatch/core"
 	"github.com/redlatch/redlatch/redlatchtest/server"
 )
 
@@ -156,7 +155,11 @@ var deletions = []string{"", "DELEX", "DELIFEQ"}
 func (n *Node) Run(args ...string) ([]int64, error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	return core.Integers(n.serve(args))
+	reply := n.serve(args)
+	if err, failed := reply.(error); failed {
+		return nil, err
+	}
+	return integers(reply), nil
 }
 
 // Command runs one command on the node at once, past all faults, for tests and

@@ -12,7 +12,7 @@ import (
 func (w *worker) revoke(d door) {
 	s, err := admin.Inspect(w.life, d.Locker)
 	if err == nil && len(s.Holders) > 0 {
-		if err = admin.Revoke(w.life, d.Locker, s.Holders[w.rng.IntN(len(s.Holders))].Owner); err == nil {
+		if err = admin.Revoke(w.life, d.Locker, s.Holders[w.rng.IntN(len(s.Holders))].ID); err == nil {
 			w.run.stats.Revoked.Add(1)
 		}
 	}

@@ -23,9 +23,9 @@ import (
 	"github.com/redlatch/redlatch"
 	"github.com/redlatch/redlatch/adapters/goredis"
 	"github.com/redlatch/redlatch/conformance/redistest"
+	"github.com/redlatch/redlatch/contrib/otel"
 	"github.com/redlatch/redlatch/core"
 	"github.com/redlatch/redlatch/observe"
-	"github.com/redlatch/redlatch/contrib/otel"
 	"github.com/redlatch/redlatch/tests/testkit/clients"
 )
 

@@ -19,13 +19,13 @@ const (
 )
 
 // lines are the keys of the waiters, by the kind of the lock.
-var lines = map[string]string{Mutex: "line", RW: "rw:line", Semaphore: "permits:line"}
+var lines = map[string]string{Mutex: "queue", RW: "rw:queue", Semaphore: "permits:queue"}
 
 // Line returns what counts the waiters of the lock of that kind and name, on the node where
 // most stand.
 func (s *Site) Line(tb testing.TB, kind, name string) func() int {
 	tb.Helper()
-	line := keys.Siblings(s.Key(name), lines[kind])[0]
+	line := keys.SiblingPrefix(s.Key(name)) + lines[kind]
 	ctx := context.WithoutCancel(tb.Context())
 	nodes := s.Plain(tb)
 	return func() (most int) {
@@ -38,7 +38,7 @@ func (s *Site) Line(tb testing.TB, kind, name string) func() int {
 
 // Waiters counts the waiters in the line at a key.
 func Waiters(ctx context.Context, c redis.Cmdable, line string) int {
-	return int(c.ZCount(ctx, line, "-inf", "(0").Val())
+	return int(c.ZCard(ctx, line).Val())
 }
 
 // Queued waits until n waiters stand in that line.
