@@ -1,21 +1,16 @@
 package redistest
 
 import (
-	"bufio"
 	"context"
-	"errors"
 	"fmt"
-	"io"
-	"net"
-	"strconv"
 	"strings"
 	"time"
+
+	"github.com/redlatch/redlatch/internal/resp"
 )
 
 // A serverError is a server's error reply, its code first.
-type serverError string
-
-func (e serverError) Error() string { return string(e) }
+type serverError = resp.Error
 
 // How long an answer may take: long enough for a machine that stands still for some
 // seconds, or, where the server may hang and is asked again anyway, retried.
@@ -34,70 +29,11 @@ func call(ctx context.Context, addr string, args ...string) (any, error) {
 func callWithin(ctx context.Context, limit time.Duration, addr string, args ...string) (any, error) {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
-	var d net.Dialer
-	conn, err := d.DialContext(ctx, "tcp", addr)
-	if err != nil {
-		return nil, err
-	}
-	defer conn.Close()
-	stop := context.AfterFunc(ctx, func() { conn.SetDeadline(time.Unix(1, 0)) })
-	defer stop()
-	var b strings.Builder
-	fmt.Fprintf(&b, "*%d\r\n", len(args))
-	for _, arg := range args {
-		fmt.Fprintf(&b, "$%d\r\n%s\r\n", len(arg), arg)
-	}
-	if _, err := io.WriteString(conn, b.String()); err != nil {
-		return nil, fmt.Errorf("%s: %s: %w", addr, args[0], err)
-	}
-	reply, err := readReply(bufio.NewReader(conn))
+	reply, err := resp.Do(ctx, addr, args...)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %s: %w", addr, args[0], err)
 	}
 	return reply, nil
-}
-
-func readReply(r *bufio.Reader) (any, error) {
-	line, err := r.ReadString('\n')
-	if err != nil {
-		return nil, err
-	}
-	line = strings.TrimSuffix(line, "\r\n")
-	if line == "" {
-		return nil, errors.New("empty reply")
-	}
-	kind, rest := line[0], line[1:]
-	if kind == '+' {
-		return rest, nil
-	}
-	if kind == '-' {
-		return nil, serverError(rest)
-	}
-	n, err := strconv.ParseInt(rest, 10, 64)
-	if err != nil {
-		return nil, fmt.Errorf("reply %q: %w", line, err)
-	}
-	switch {
-	case kind == ':':
-		return n, nil
-	case n < 0:
-		return nil, nil
-	case kind == '$':
-		data := make([]byte, n+2)
-		if _, err := io.ReadFull(r, data); err != nil {
-			return nil, err
-		}
-		return string(data[:n]), nil
-	case kind == '*':
-		items := make([]any, n)
-		for i := range items {
-			if items[i], err = readReply(r); err != nil {
-				return nil, err
-			}
-		}
-		return items, nil
-	}
-	return nil, fmt.Errorf("reply %q is of no known type", line)
 }
 
 // info returns one section of INFO as a map.
