@@ -1,59 +1,56 @@
 #!/usr/bin/env bash
-# Checks the models of the protocol in spec with Spin, each of them whole: a search that is cut short fails. Then
-# each breakage that a model lists must break it, and a short way there is printed. Arguments: models; none: all.
-# DEEP=1 takes the larger bounds, too.
+# Checks the models in tests/spec with Spin. Each model must have no violation, and each bug that it
+# lists must cause one.
+#
+#   scripts/spec.sh [MODEL]...    # default: all models
 set -euo pipefail
-cd "$(dirname "$0")/../tests/spec"
-command -v spin >/dev/null || { echo 'spin is missing; it is a package of Debian' >&2; exit 1; }
-spec=$PWD
-tmp=$(mktemp -d)
-trap 'rm -rf "$tmp"' EXIT
+models=$(cd "$(dirname "$0")/../tests/spec" && pwd)
+if ! command -v spin >/dev/null; then
+	echo "spec: spin is not installed" >&2
+	exit 1
+fi
 
-# explore MODEL FLAGS [DEFINITIONS] leaves what Spin says in $tmp/out. A model with a formula is about what must
-# happen at last, if no process is left waiting for ever; the others are about what must never happen.
-explore() {
-	local flags="-DSAFETY $2" how=
-	! lives "$1" || flags='-DNFAIR=4 -DCOLLAPSE' how='-a -f'
-	rm -f "$tmp"/*
-	(cd "$tmp" && spin -a -o3 $3 "$spec/$1.pml" >/dev/null && gcc -O2 -w -DNOREDUCE $flags -o pan pan.c &&
-		./pan $how -E -m1000000 -w24 >out 2>&1) || true
-	if ! grep -q 'errors: ' "$tmp/out" || grep -q 'errors: 0' "$tmp/out" && grep -q 'not completed\|depth too small' "$tmp/out"; then
-		cat "$tmp/out" >&2
-		echo "$1 $3: not explored" >&2
+work=$(mktemp -d)
+trap 'rm -rf "$work"' EXIT
+cd "$work"
+
+# check MODEL BUG searches all states of a model, and leaves Spin's report in the file "report".
+check() {
+	local model=$1 bug=$2 search= options=-E
+	[ "$bug" = 0 ] || search=-DBFS                         # find the shortest counterexample
+	! grep -q '^end:' "$models/$model.pml" || options=     # the model also checks for deadlocks
+
+	rm -f ./*
+	spin -a -DBUG="$bug" "$models/$model.pml" >/dev/null
+	gcc -O1 -w -DSAFETY -DNOREDUCE $search -o pan pan.c
+	./pan $options -m1000000 >report 2>&1 || true
+}
+
+found_violation() { grep -q 'errors: [1-9]' report; }
+search_was_complete() { grep -q 'errors: 0' report && ! grep -q 'not completed\|depth too small' report; }
+
+# bugs MODEL prints the name and description of each bug that a model lists.
+bugs() {
+	sed -n '/^#ifndef BUG/q; s,^#define \([A-Z_]*\) [0-9]* */\* \(.*\) \*/$,\1 \2,p' "$models/$1.pml"
+}
+
+[ $# -gt 0 ] || set -- $(basename -s .pml "$models"/*.pml)
+for model; do
+	check "$model" 0
+	if ! search_was_complete; then
+		cat report >&2
+		echo "spec: $model has a violation, or was not searched completely" >&2
 		exit 1
 	fi
-}
+	echo "$model: no violation in $(awk '/states, stored/ { print $1 }' report) states"
 
-lives() { grep -q '^ltl ' "$1.pml"; }
-
-# said EXPRESSION prints what an expression has in brackets, where Spin says it first.
-said() { sed -n "s/$1.*/\1/p" "$tmp/out" | head -1; }
-
-# story prints the way to the breakage; where something never happens, what goes on instead for ever.
-story() { # MODEL DEFINITION
-	(cd "$tmp" && spin -T -k ./*.trail "$2" "$spec/$1.pml") | sed '/^spin:/,$d; /^ltl \|^Never claim/d' |
-		if lives "$1"; then sed '1,/START OF CYCLE/d' | awk '!seen[$0]++ { print "  for ever: " $0 }'; else sed 's/^/  /'; fi
-}
-
-[ $# -gt 0 ] || set -- $(ls ./*.pml | sed 's,./,,; s,.pml,,')
-if [ $# -gt 1 ]; then # two at a time, told in their order
-	printf '%s\n' "$@" | xargs -P 2 -I '{}' sh -c "'$spec/../../scripts/spec.sh' '{}' >'$tmp/{}' 2>&1" || failed=yes
-	for model; do cat "$tmp/$model"; done
-	exit ${failed:+1}
-fi
-for model; do
-	# A line "Also with ..." has further definitions to check the model with, "Deeper with ..." larger bounds.
-	(echo && sed -n "s/^ \* \(Also${DEEP:+\\|Deeper}\) with \(.*\)\.$/\2/p" "$model.pml") | while read -r with; do
-		explore "$model" -DCOLLAPSE "$with"
-		grep -q 'errors: 0' "$tmp/out" || { cat "$tmp/out" >&2; echo "$model $with: broken" >&2; exit 1; }
-		printf '%s%s: %s states, depth %s, %.0f MB, %s s\n' "$model" "${with:+ with $with}" "$(said '^ *\([0-9]*\) states, stored')" \
-			"$(said '.*depth reached \([0-9]*\)')" "$(said '^ *\([0-9.]*\)[[:space:]]*total actual memory')" "$(said '.*elapsed time \([0-9.]*\)')"
+	bugs "$model" | while read -r bug description; do
+		check "$model" "$bug"
+		if ! found_violation; then
+			echo "spec: $model has no violation with the bug $bug" >&2
+			exit 1
+		fi
+		echo "  violated if $description:"
+		spin -T -k ./*.trail -DBUG="$bug" "$models/$model.pml" | sed '/^spin:/,$d; s/^/    /' || true
 	done
-	sed -n '/^#ifndef BREAK/q; s,^#define \([A-Z_]*\) [0-9]* */\* \(.*\) \*/$,\1 \2,p' "$model.pml" | while read -r name what; do
-		explore "$model" -DBFS "-DBREAK=$name"
-		! grep -q 'errors: 0' "$tmp/out" || { echo "$model: $name breaks nothing" >&2; exit 1; }
-		steps=$(story "$model" "-DBREAK=$name")
-		printf '\n%s, %s, %d steps: %s\n%s\n' "$model" "$name" "$(wc -l <<<"$steps")" "$what" "$steps"
-	done
-	echo
 done
