@@ -1,8 +1,11 @@
 package failure_test
 
 import (
+	"context"
 	"errors"
 	"fmt"
+	"io"
+	"net"
 	"os"
 	"strings"
 	"testing"
@@ -10,88 +13,140 @@ import (
 	"github.com/redlatch/redlatch/internal/failure"
 )
 
-// Replies as servers send them, and errors that only look like some.
-func TestOf(t *testing.T) {
-	for _, test := range []struct {
-		text  string
-		want  failure.Class
-		reply bool
-	}{
-		{"LOADING Redis is loading the dataset in memory", failure.Passes, true},
-		{"BUSY Redis is busy running a script. You can only call SCRIPT KILL or SHUTDOWN NOSAVE.", failure.Passes, true},
-		{"BUSYKEY Target key name already exists.", failure.Person, true},
-		{"MISCONF Errors writing to the AOF file: No space left on device", failure.Passes, true},
-		{"OOM command not allowed when used memory > 'maxmemory'. script: 0123456789012345678901234567890123456789, on @user_script:12.", failure.Passes, true},
-		{"ERR max number of clients reached", failure.Passes, true},
-		{"ERR max number of clients + cluster connections reached", failure.Passes, true},
-		{"ERR Script attempted to access a non local key in a cluster node script: 0123456789012345678901234567890123456789, on @user_script:7.", failure.Passes, true},
-		{"ERR Protocol error: unauthenticated multibulk length", failure.Person, true},
-		{"ERR Protocol error: invalid bulk length", failure.Mistake, true},
-		{"WRONGPASS invalid username-password pair or user is disabled.", failure.Person, true},
-		{"NOPERM No permissions to access a key", failure.Person, true},
-		{"MOVED 3999 127.0.0.1:6381", failure.Person, true},
-		{"SOMETHINGNEW happened", failure.Person, true},
-		{"WRONGTYPE Operation against a key holding the wrong kind of value", failure.Mistake, true},
-		{"ERR unknown command 'EVALSHA'", failure.Mistake, true},
-		{"ERR", failure.Passes, false},
-		{"EOF", failure.Passes, false},
-		{"dial tcp 127.0.0.1:1: connect: connection refused", failure.Passes, false},
-		{"the server said LOADING", failure.Passes, false},
-		{"Loading data", failure.Passes, false},
-		{"tls: failed to verify certificate: x509: certificate has expired", failure.Passes, false},
+// nest wraps err as clients and adapters do.
+func nest(err error) error {
+	return fmt.Errorf("pipeline: %w", errors.Join(errors.New("another error"), fmt.Errorf("call: %w", err)))
+}
+
+func TestErrorRepliesAreClassified(t *testing.T) {
+	for reply, want := range map[string]failure.Class{
+		"LOADING Redis is loading the dataset in memory":      failure.Transient,
+		"BUSY Redis is busy running a script.":                failure.Transient,
+		"ERR max number of clients + cluster connections":     failure.Transient,
+		"ERR Connection refused":                              failure.Transient, // from a proxy
+		"BUSYKEY Target key name already exists.":             failure.Permanent, // only starts like BUSY
+		"WRONGPASS invalid username-password pair":            failure.Permanent,
+		"NOPERM this user may not access the key 'timeout'":   failure.Permanent,
+		"SOMETHINGNEW has happened":                           failure.Permanent,
+		"WRONGTYPE Operation against a key of the wrong type": failure.Invalid,
+		"ERR unknown command 'EVALSHA'":                       failure.Invalid,
 	} {
-		err := fmt.Errorf("not verified: %w", errors.Join(fmt.Errorf("call: %w", errors.New(test.text))))
-		if got := failure.Of(err); got != test.want {
-			t.Errorf("%s: got the class %d, want %d", test.text, got, test.want)
+		err := nest(errors.New(reply))
+		if got := failure.Reply(err); got != reply {
+			t.Errorf("Reply = %q, want %q", got, reply)
 		}
-		if got := failure.Reply(err); (got != "") != test.reply || test.reply && got != test.text {
-			t.Errorf("%s: got the reply %q", test.text, got)
+		if got := failure.Classify(err); got != want {
+			t.Errorf("Classify(%q) = %d, want %d", reply, got, want)
 		}
-	}
-	if failure.Reply(nil) != "" || failure.Of(nil) != failure.Passes {
-		t.Error("no error has a reply")
 	}
 }
 
-// No entry of the table hides another, and users have the same table.
-func TestRepliesAreDocumented(t *testing.T) {
-	doc, err := os.ReadFile("../../docs/errors.md")
-	if err != nil {
-		t.Fatal(err)
-	}
-	var rows []string
-	_, table, _ := strings.Cut(string(doc), "| reply | class |")
-	for line := range strings.Lines(table) {
-		if strings.HasPrefix(line, "| `") {
-			rows = append(rows, strings.TrimSpace(line))
+func TestOtherErrorsAreTransient(t *testing.T) {
+	for _, text := range []string{"EOF", "A client error", "Loading data", "the server said NOAUTH", "i/o timeout"} {
+		err := nest(errors.New(text))
+		if reply, class := failure.Reply(err), failure.Classify(err); reply != "" || class != failure.Transient {
+			t.Errorf("%q has the reply %q and class %d, want none and Transient", text, reply, class)
 		}
 	}
-	classes := map[failure.Class]string{failure.Passes: "passes by itself", failure.Person: "needs a person", failure.Mistake: "the caller's mistake"}
-	for i, e := range failure.Replies {
-		class := classes[e.Class]
-		if e.Served {
-			class += ", and `Lock` always waits"
+}
+
+func TestPredicates(t *testing.T) {
+	netError := func(op string) error { return &net.OpError{Op: op, Err: errors.New("failed")} }
+	for _, tt := range []struct {
+		err                         error
+		rejected, broken, migrating bool
+	}{
+		{err: netError("dial"), rejected: true},
+		{err: netError("read"), broken: true},
+		{err: netError("write"), broken: true},
+		{err: io.EOF, broken: true},
+		{err: io.ErrUnexpectedEOF, broken: true},
+		{err: context.DeadlineExceeded},
+		{err: errors.New("OOM command not allowed"), rejected: true},
+		{err: errors.New("TRYAGAIN Multiple keys request"), rejected: true, migrating: true},
+		{err: errors.New("ERR Connection timed out")}, // the proxy may have passed the call on
+	} {
+		err := nest(tt.err)
+		if got := failure.Rejected(err); got != tt.rejected {
+			t.Errorf("Rejected(%v) = %v", tt.err, got)
 		}
-		row := fmt.Sprintf("| `%s` | %s | %s |", e.Begin, class, e.Why)
-		if i >= len(rows) || rows[i] != row {
-			t.Errorf("row %d of docs/errors.md is not\n%s", i+1, row)
+		if got := failure.BrokenConnection(err); got != tt.broken {
+			t.Errorf("BrokenConnection(%v) = %v", tt.err, got)
 		}
-		for _, earlier := range failure.Replies[:i] {
-			if strings.HasPrefix(e.Begin+" ", earlier.Begin+" ") {
-				t.Errorf("%s is never reached after %s", e.Begin, earlier.Begin)
+		if got := failure.SlotMigrating(err); got != tt.migrating {
+			t.Errorf("SlotMigrating(%v) = %v", tt.err, got)
+		}
+	}
+}
+
+func TestHasCodeMatchesWholeCodes(t *testing.T) {
+	err := nest(errors.New("BUSYKEY Target key name already exists."))
+	if !failure.HasCode(err, "BUSYKEY") || failure.HasCode(err, "BUSY") {
+		t.Errorf("%q must have the code BUSYKEY, and not BUSY", err)
+	}
+}
+
+func TestOfContextIncludesTheCause(t *testing.T) {
+	for cause, want := range map[error]string{nil: "context canceled", io.EOF: "context canceled (EOF)"} {
+		ctx, cancel := context.WithCancelCause(context.Background())
+		cancel(cause)
+		err := failure.OfContext(ctx)
+		if err.Error() != want || !errors.Is(err, context.Canceled) || !errors.Is(err, context.Cause(ctx)) {
+			t.Errorf("OfContext = %q, want %q, wrapping both the error and the cause", err, want)
+		}
+	}
+}
+
+func TestJoinKeepsOneLine(t *testing.T) {
+	err := failure.Join(io.EOF, nil, context.Canceled)
+	if want := "EOF; context canceled"; err.Error() != want || !errors.Is(err, context.Canceled) {
+		t.Errorf("Join = %q, want %q, wrapping its parts", err, want)
+	}
+	if err := failure.Join(nil, nil); err != nil {
+		t.Errorf("Join(nil, nil) = %v", err)
+	}
+}
+
+func TestAnyLooksPastTheFirstMatchingType(t *testing.T) {
+	err := nest(errors.Join(&net.OpError{Op: "dial", Err: io.EOF}, &net.OpError{Op: "read", Err: io.EOF}))
+	for op, want := range map[string]bool{"dial": true, "read": true, "write": false} {
+		if got := failure.Any(err, func(e *net.OpError) bool { return e.Op == op }); got != want {
+			t.Errorf("Any(Op == %q) = %v", op, got)
+		}
+	}
+}
+
+func TestEveryRuleCanMatch(t *testing.T) {
+	for i, rule := range failure.Rules {
+		for _, earlier := range failure.Rules[:i] {
+			if strings.HasPrefix(rule.Prefix+" ", earlier.Prefix+" ") {
+				t.Errorf("the rule for %q is hidden by the one for %q", rule.Prefix, earlier.Prefix)
 			}
 		}
 	}
-	if len(rows) != len(failure.Replies) {
-		t.Errorf("docs/errors.md has %d rows, want %d", len(rows), len(failure.Replies))
-	}
 }
 
-// However the library's errors are nested, its name stands in the text once.
-func TestErrorf(t *testing.T) {
-	root := errors.New("redlatch: invalid")
-	err := failure.Errorf("%w: %w", root, errors.Join(errors.New("redlatch: node 0: EOF"), errors.New("redlatch: node 2: EOF")))
-	if want := "redlatch: invalid: node 0: EOF; node 2: EOF"; err.Error() != want || !errors.Is(err, root) {
-		t.Errorf("got %q, want %q that is still its parts", err, want)
+func TestRulesAreDocumented(t *testing.T) {
+	classNames := map[failure.Class]string{
+		failure.Transient: "transient",
+		failure.Permanent: "permanent",
+		failure.Invalid:   "invalid",
+	}
+	table := "| Reply | Class | Meaning |\n|---|---|---|\n"
+	for _, rule := range failure.Rules {
+		class := classNames[rule.Class]
+		if rule.Migration {
+			class += "; `Lock` always waits"
+		}
+		table += fmt.Sprintf("| `%s` | %s | %s |\n", rule.Prefix, class, rule.Meaning)
+	}
+
+	page, err := os.ReadFile("../../docs/errors.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, rest, found := strings.Cut(string(page), table)
+	if !found || strings.HasPrefix(rest, "|") {
+		t.Errorf("docs/errors.md must contain exactly this table:\n%s", table)
 	}
 }

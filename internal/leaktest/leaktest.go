@@ -1,5 +1,5 @@
-// Package leaktest ends the run of a test package with a look at the goroutines that are
-// left. It is for the modules whose dependencies are kept to a minimum.
+// Package leaktest fails a test binary that leaves goroutines behind. It serves the modules that cannot
+// depend on go.uber.org/goleak.
 package leaktest
 
 import (
@@ -11,56 +11,51 @@ import (
 	"time"
 )
 
-// patience is more than a client's own timeouts, with which calls that were given up end.
-const patience = 10 * time.Second
+// timeout is how long goroutines have to exit. It is longer than the timeouts of the Redis clients, which
+// end the calls that a test has abandoned.
+const timeout = 10 * time.Second
 
-// standard are goroutines that the standard library never ends.
-var standard = []string{"os/signal.signal_recv", "runtime.ensureSigM"}
-
-// Check returns code, the exit code of the tests; if that is 0 and a goroutine is left
-// after a while, it says which and returns 1. For TestMain:
+// Check takes the exit code of the tests and returns the one for the process. If the tests have passed but
+// goroutines are still running, it prints their stacks and returns 1.
 //
 //	func TestMain(m *testing.M) { os.Exit(leaktest.Check(m.Run())) }
-func Check(code int) int { return check(code, patience, os.Stderr) }
+func Check(code int) int { return check(code, timeout, os.Stderr) }
 
-func check(code int, limit time.Duration, out io.Writer) int {
+func check(code int, timeout time.Duration, out io.Writer) int {
 	if code != 0 {
 		return code
 	}
-	stacks := left()
-	for end := time.Now().Add(limit); len(stacks) > 0 && time.Now().Before(end); stacks = left() {
+
+	deadline := time.Now().Add(timeout)
+	for {
+		stacks := otherGoroutines()
+		if len(stacks) == 0 {
+			return 0
+		}
+		if time.Now().After(deadline) {
+			fmt.Fprintf(out, "leaktest: %d goroutines are still running %v after the tests:\n%s\n",
+				len(stacks), timeout, strings.Join(stacks, "\n\n"))
+			return 1
+		}
 		time.Sleep(10 * time.Millisecond)
 	}
-	if len(stacks) == 0 {
-		return 0
-	}
-	fmt.Fprintf(out, "leaktest: %d goroutines are left %v after the tests:\n%s\n", len(stacks), limit, strings.Join(stacks, "\n\n"))
-	return 1
 }
 
-// left returns the stacks of the goroutines beside the caller's.
-func left() []string {
+// otherGoroutines returns the stacks of all goroutines except the caller's, and those of package os/signal,
+// which never exit.
+func otherGoroutines() (stacks []string) {
 	buf := make([]byte, 1<<20)
 	n := runtime.Stack(buf, true)
-	for n == len(buf) { // there may be more
+	for n == len(buf) {
 		buf = make([]byte, 2*len(buf))
 		n = runtime.Stack(buf, true)
 	}
-	_, others, _ := strings.Cut(strings.TrimSpace(string(buf[:n])), "\n\n")
-	var stacks []string
-	for stack := range strings.SplitSeq(others, "\n\n") {
-		if stack != "" && !isStandard(stack) {
+
+	all := strings.Split(strings.TrimSpace(string(buf[:n])), "\n\n")
+	for _, stack := range all[1:] { // the caller's is first
+		if !strings.Contains(stack, "os/signal.signal_recv") && !strings.Contains(stack, "runtime.ensureSigM") {
 			stacks = append(stacks, stack)
 		}
 	}
 	return stacks
-}
-
-func isStandard(stack string) bool {
-	for _, name := range standard {
-		if strings.Contains(stack, name) {
-			return true
-		}
-	}
-	return false
 }
