@@ -2,7 +2,8 @@ package admin
 
 import "time"
 
-// A State is a snapshot of a lock's holders and waiters.
+// A State is a snapshot of a lock's holders and waiters. Its JSON form omits unknown times, except under
+// Go 1.23, which encodes them as the zero time.
 type State struct {
 	Name string `json:"name"`
 	Type string `json:"type"` // "mutex", "rw" or "semaphore"
@@ -10,9 +11,9 @@ type State struct {
 	// Held reports whether any holder has a quorum. A semaphore may still have free permits.
 	Held bool `json:"held"`
 
-	Holders []Holder `json:"holders"`        // on any node, those with the most nodes first
-	Waiters []Waiter `json:"waiters"`        // in the order of their arrival
-	Limit   int      `json:"limit,omitzero"` // the limit under which a semaphore's latest permit was granted
+	Holders []Holder `json:"holders"`         // on any node, those with the most nodes first
+	Waiters []Waiter `json:"waiters"`         // in the order of their arrival
+	Limit   int      `json:"limit,omitempty"` // the limit under which a semaphore's latest permit was granted
 
 	Nodes int   `json:"nodes"` // how many nodes replied; at least a majority
 	Err   error `json:"-"`     // the failures of the other nodes, or nil
@@ -20,22 +21,22 @@ type State struct {
 
 // A Holder is an ID that has the lock on at least one node.
 type Holder struct {
-	ID      string `json:"id"`               // as stored on the nodes; pass it to [Revoke]
-	Label   string `json:"label,omitzero"`   // the holder's Options.Label
-	Foreign bool   `json:"foreign,omitzero"` // it belongs to another library, so little is known about it
-	Shared  bool   `json:"shared,omitzero"`  // it is a reader
+	ID      string `json:"id"`                // as stored on the nodes; pass it to [Revoke]
+	Label   string `json:"label,omitempty"`   // the holder's Options.Label
+	Foreign bool   `json:"foreign,omitempty"` // it belongs to another library, so little is known about it
+	Shared  bool   `json:"shared,omitempty"`  // it is a reader
 
 	// Revoked and Released report that the lease is over, although the lock is not free yet. A revoked lease
 	// keeps others out until it is released or expires, and a released one until its minimum hold time ends.
-	Revoked  bool `json:"revoked,omitzero"`
-	Released bool `json:"released,omitzero"`
+	Revoked  bool `json:"revoked,omitempty"`
+	Released bool `json:"released,omitempty"`
 
-	Permits int `json:"permits,omitzero"` // how many of a semaphore's permits it has
-	Slot    int `json:"slot"`             // its slot in a semaphore, or -1
+	Permits int `json:"permits,omitempty"` // how many of a semaphore's permits it has
+	Slot    int `json:"slot"`              // its slot in a semaphore, or -1
 
 	// Token is the fencing token of a mutex's or writer's holder. While goroutines of one process pass the
 	// lock to each other, it is the highest that any of their leases can have.
-	Token int64     `json:"token,omitzero"`
+	Token int64     `json:"token,omitempty"`
 	Since time.Time `json:"since,omitzero"` // when Token was issued; zero if there is none
 	Until time.Time `json:"until,omitzero"` // when it expires unless it is extended; zero if it never does
 
@@ -49,8 +50,8 @@ type Holder struct {
 // A Waiter is an entry in a lock's queue. One entry may stand for many goroutines of a process.
 type Waiter struct {
 	ID       string    `json:"id"`
-	Label    string    `json:"label,omitzero"`    // the waiter's Options.Label
-	Shared   bool      `json:"shared,omitzero"`   // it wants a read lock or a semaphore's permits
-	Notified bool      `json:"notified,omitzero"` // its turn has come, and the lock is reserved for it
+	Label    string    `json:"label,omitempty"`    // the waiter's Options.Label
+	Shared   bool      `json:"shared,omitempty"`   // it wants a read lock or a semaphore's permits
+	Notified bool      `json:"notified,omitempty"` // its turn has come, and the lock is reserved for it
 	Since    time.Time `json:"since"`
 }

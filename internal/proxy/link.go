@@ -37,7 +37,7 @@ func (p *Proxy) accept() {
 		if err != nil {
 			return
 		}
-		p.wg.Go(func() { p.forward(client) })
+		spawn(&p.wg, func() { p.forward(client) })
 		p.mu.Lock()
 		back := p.back
 		p.mu.Unlock()
@@ -53,8 +53,8 @@ func (p *Proxy) forward(client net.Conn) {
 		return
 	}
 	var pumps sync.WaitGroup
-	pumps.Go(func() { l.pump(Requests, client, l.server) })
-	pumps.Go(func() { l.pump(Replies, l.server, client) })
+	spawn(&pumps, func() { l.pump(Requests, client, l.server) })
+	spawn(&pumps, func() { l.pump(Replies, l.server, client) })
 	pumps.Wait()
 	l.end()
 	p.set(func() { delete(p.links, l) })
@@ -111,7 +111,7 @@ func (l *link) cut() {
 func (l *link) pump(d Direction, src, dst net.Conn) {
 	queue := make(chan piece, 1024)
 	var writer sync.WaitGroup
-	writer.Go(func() { l.write(d, dst, queue) })
+	spawn(&writer, func() { l.write(d, dst, queue) })
 	defer writer.Wait()
 	defer close(queue)
 	var tail []byte // the end of the piece before, since a mark may be split
@@ -252,4 +252,13 @@ func (l *link) pass(d Direction) bool {
 			return false
 		}
 	}
+}
+
+// spawn is wg.Go, which Go 1.23 lacks.
+func spawn(wg *sync.WaitGroup, f func()) {
+	wg.Add(1)
+	go func() {
+		defer wg.Done()
+		f()
+	}()
 }

@@ -83,7 +83,7 @@ func Start(target string) (*Proxy, error) {
 		stalled:  make(map[Direction]chan struct{}),
 	}
 	p.dial = p.dialTarget
-	p.wg.Go(p.accept)
+	spawn(&p.wg, p.accept)
 	return p, nil
 }
 
