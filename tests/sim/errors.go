@@ -1,26 +1,22 @@
 package sim
 
 import (
-	"errors"
-	"fmt"
 	"io"
+	"net"
+	"os"
+	"syscall"
 
 	"github.com/redlatch/redlatch/redlatchtest/server"
 )
 
-// Errors of links, as clients have them. errTimeout is a net.Error.
+// The errors of a link have the same types as those of a real connection, because the library decides by
+// their types whether a call may have run and whether to send it again.
 var (
-	errRefused       = errors.New("dial: connection refused")
-	errReset         = errors.New("read: connection reset by peer")
-	errEOF           = fmt.Errorf("read: %w", io.EOF)
-	errTimeout error = timeoutError{}
+	errRefused = &net.OpError{Op: "dial", Net: "tcp", Err: syscall.ECONNREFUSED}
+	errReset   = &net.OpError{Op: "read", Net: "tcp", Err: syscall.ECONNRESET}
+	errTimeout = &net.OpError{Op: "read", Net: "tcp", Err: os.ErrDeadlineExceeded}
+	errEOF     = io.EOF
 )
-
-type timeoutError struct{}
-
-func (timeoutError) Error() string   { return "read: i/o timeout" }
-func (timeoutError) Timeout() bool   { return true }
-func (timeoutError) Temporary() bool { return true }
 
 // A ReplyError is an error reply of a server, with its text as sent.
 type ReplyError = server.Error
