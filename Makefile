@@ -8,7 +8,7 @@ help: ## this list
 
 .PHONY: demo
 demo: ## the tour on embedded Redis: ten seconds, needs nothing but Go
-	@cd examples && go run ./tour $(if $(EXPIRY),-expiry $(EXPIRY))
+	@cd examples && go run ./tour
 
 .PHONY: check
 check: ## within a minute: gofmt, go vet, the root module, the locks in virtual time; needs nothing but Go

@@ -1,60 +1,64 @@
-// Command tour shows what redlatch does, on three Redis servers inside this process:
-// how programs wait for a lock and hold it, and what happens when a holder or a server dies. It takes about
-// ten seconds and checks what it says.
+// Command tour shows redlatch at work on three Redis servers that run inside this process: how processes
+// wait for a lock, and what happens when a holder or a server fails. It takes about ten seconds, and checks
+// each of its claims.
 package main
 
 import (
 	"context"
-	"flag"
 	"fmt"
+	"io"
+	"log"
 	"os"
-	"os/signal"
-	"time"
 
-	"github.com/redlatch/redlatch"
-	"github.com/redlatch/redlatch/examples/internal/embedded"
+	"github.com/alicebob/miniredis/v2"
 )
 
-var options = leases(2 * time.Second)
-
-// leases returns the options of the tour's locks. Expiry is how long the others wait when a
-// holder dies; the default is 30 s. Half of it is the time that an attempt may take, so that
-// a busy machine does not spoil the tour.
-func leases(expiry time.Duration) *redlatch.Options {
-	return &redlatch.Options{Expiry: expiry, MinValidity: expiry / 2}
-}
-
 func main() {
-	expiry := flag.Duration("expiry", options.Expiry, "how long the lease of a dead holder lasts; one of some seconds outlasts a machine that stands still")
-	flag.Parse()
-	options = leases(*expiry)
-	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
-	defer stop()
-	if err := tour(ctx, newStage(os.Stdout)); err != nil {
-		fmt.Fprintln(os.Stderr, "tour:", err)
-		os.Exit(1)
+	if err := run(context.Background(), os.Stdout); err != nil {
+		log.Fatal(err)
 	}
 }
 
-func tour(ctx context.Context, s *stage) error {
-	began := time.Now()
-	servers, err := embedded.Start(3)
-	if err != nil {
-		return err
-	}
-	defer embedded.Stop(servers)
+// A tour has what the chapters share.
+type tour struct {
+	printer
+	servers []*miniredis.Miniredis
+	addrs   []string
+}
 
-	s.title("redlatch: the tour")
-	s.say("Three Redis servers run inside this program, on %s, %s and %s.", servers[0].Addr(), servers[1].Addr(), servers[2].Addr())
-	s.say("They know nothing of each other. Who has two of the three has the lock.")
-
-	for _, chapter := range []func(context.Context, *stage, []*embedded.Server) error{
-		contention, crash, outage, readers, permits,
-	} {
-		if err := chapter(ctx, s, servers); err != nil {
+func run(ctx context.Context, out io.Writer) error {
+	t := &tour{printer: printer{out: out}}
+	for range 3 {
+		server := miniredis.NewMiniRedis()
+		server.ClockTTL(true) // let keys expire in real time
+		if err := server.Start(); err != nil {
 			return err
 		}
+		defer server.Close()
+		t.servers, t.addrs = append(t.servers, server), append(t.addrs, server.Addr())
 	}
-	s.title("That was the tour, in %.0f seconds. The code is in examples/tour.", time.Since(began).Seconds())
+
+	t.heading("A tour of redlatch")
+	t.printf("Three independent Redis servers are running inside this program.")
+	t.printf("A process holds a lock when two of them have granted it.")
+
+	chapters := []struct {
+		title string
+		run   func(context.Context) error
+	}{
+		{"A mutex: five processes each make four deposits into one account", t.mutex},
+		{"A holder loses its network, and keeps working anyway", t.partition},
+		{"One server fails, and then another", t.outage},
+		{"A reader-writer lock: readers share it, and a writer has it alone", t.readersAndWriter},
+		{"A semaphore: six processes share three printers", t.semaphore},
+	}
+	for i, chapter := range chapters {
+		t.heading(fmt.Sprintf("%d. %s", i+1, chapter.title))
+		if err := chapter.run(ctx); err != nil {
+			return fmt.Errorf("chapter %d: %w", i+1, err)
+		}
+	}
+
+	t.heading("That was the tour. Its code is in examples/tour.")
 	return nil
 }

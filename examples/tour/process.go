@@ -4,76 +4,83 @@ import (
 	"context"
 	"errors"
 	"sync"
+	"time"
 
 	"github.com/redis/go-redis/v9"
 
 	"github.com/redlatch/redlatch"
 	"github.com/redlatch/redlatch/adapters/goredis"
-	"github.com/redlatch/redlatch/examples/internal/embedded"
+	"github.com/redlatch/redlatch/observe"
 )
 
-// A process stands for a program on a machine of its own: it shares nothing with the
-// others but the servers, to which it has its own connections.
+var names = []string{"ada", "barbara", "edsger", "grace", "leslie", "tony"}
+
+// A process stands for a program on a machine of its own. It shares nothing with the others except the
+// servers.
 type process struct {
 	name    string
 	clients []*redis.Client
 	locks   *redlatch.Provider
+	arrived chan struct{} // closed when its first call has been queued or has returned
 }
 
-// What go-redis logs of the servers that the tour kills would be in the way.
-func init() { redis.SetLogger(silent{}) }
-
-type silent struct{}
-
-func (silent) Printf(context.Context, string, ...any) {}
-
-func start(name string, servers []*embedded.Server) (*process, error) {
-	p := &process{name: name}
+func (t *tour) startProcess(name string) (*process, error) {
+	p := &process{name: name, arrived: make(chan struct{})}
 	var nodes []redlatch.Scripter
-	for _, s := range servers {
-		client := redis.NewClient(&redis.Options{
-			Addr: s.Addr(), ContextTimeoutEnabled: true,
-			DialerRetries: 1, MaxRetries: -1, // redlatch tries again by itself, and knows until when
-		})
+	for _, addr := range t.addrs {
+		client := redis.NewClient(&redis.Options{Addr: addr})
 		p.clients = append(p.clients, client)
 		nodes = append(nodes, goredis.New(client))
 	}
+
+	markArrived := sync.OnceFunc(func() { close(p.arrived) })
+	opts := &redlatch.Options{
+		Timeout: 15 * time.Second, // longer than usual, because the servers share the CPU with the tour
+		Observer: func(e observe.Event) {
+			if e.Kind == observe.Waiting || e.Kind == observe.Acquired || e.Kind == observe.NotAcquired {
+				markArrived()
+			}
+		},
+	}
+
 	var err error
-	p.locks, err = redlatch.New(options, nodes...)
+	p.locks, err = redlatch.New(opts, nodes...)
 	return p, err
 }
 
-// crash cuts the process off: from now on nothing that it sends reaches a server.
-func (p *process) crash() {
-	for _, c := range p.clients {
-		_ = c.Close()
+// disconnect keeps anything that the process sends from reaching a server.
+func (p *process) disconnect() {
+	for _, client := range p.clients {
+		client.Close()
 	}
 }
 
-// stop ends the process in good order.
-func (p *process) stop() error {
-	err := p.locks.Close()
-	for _, c := range p.clients {
-		err = errors.Join(err, c.Close())
-	}
-	return err
+func (p *process) stop() {
+	p.locks.Close()
+	p.disconnect()
 }
 
-// together starts a process for each name, runs work in all of them at the same time,
-// and stops them.
-func together(servers []*embedded.Server, names []string, work func(i int, p *process) error) error {
-	errs := make([]error, len(names))
-	var group sync.WaitGroup
-	for i, name := range names {
-		group.Go(func() {
-			p, err := start(name, servers)
-			if err != nil {
-				errs[i] = err
-				return
-			}
-			errs[i] = errors.Join(work(i, p), p.stop())
+// runProcesses runs work in n processes at once.
+func (t *tour) runProcesses(n int, work func(i int, p *process) error) error {
+	errs := make([]error, n)
+	var wg sync.WaitGroup
+	for i, name := range names[:n] {
+		p, err := t.startProcess(name)
+		if err != nil {
+			return err
+		}
+		wg.Go(func() {
+			defer p.stop()
+			errs[i] = work(i, p)
 		})
 	}
-	group.Wait()
+	wg.Wait()
 	return errors.Join(errs...)
 }
+
+// go-redis would log each attempt to reach a server that the tour has stopped.
+func init() { redis.SetLogger(discardLogger{}) }
+
+type discardLogger struct{}
+
+func (discardLogger) Printf(context.Context, string, ...any) {}
