@@ -285,7 +285,8 @@ func (c *caller) emitOutcome(e observe.Event) bool {
 
 // event fills in which lock e is about. ctx is the context of the call that it belongs to, or nil.
 func (r *Resource) event(ctx context.Context, e observe.Event) observe.Event {
-	e.Lock, e.Type, e.Shared, e.Node = r.name, r.spec.Type, r.spec.Weight == 0, -1
+	e.Lock, e.Type, e.Node = r.name, r.spec.Type, -1
+	e.Shared, e.Fixed = r.spec.Weight == 0, r.timing.isFixed()
 	if ctx != nil {
 		e.Context = context.WithoutCancel(ctx)
 	}

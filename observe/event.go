@@ -18,6 +18,7 @@ type Event struct {
 	Lock   string // the lock's name
 	Type   string // the lock's type: "mutex", "rw" or "semaphore"
 	Shared bool   // whether this is the read side of an "rw" lock
+	Fixed  bool   // whether the lock has a fixed TTL, and so may be left to expire
 	ID     string // the ID under which the nodes store the lease
 	Token  int64  // the lease's fencing token, or 0 if it has none
 
