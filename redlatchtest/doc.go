@@ -1,6 +1,6 @@
-// Package redlatchtest lets tests take locks without a Redis server. [New] returns a provider of real locks on a server
-// in memory, which runs the same scripts as Redis. Nothing is sent anywhere and no goroutine is left, so it works in a
-// bubble of testing/synctest, where an Expiry passes at once.
+// Package redlatchtest provides locks for tests that have no Redis server.
+//
+// [New] returns a real provider on an in-memory server, which runs the same Lua scripts as Redis does:
 //
 //	func TestReport(t *testing.T) {
 //		locks := redlatchtest.New(t, nil)
@@ -9,9 +9,9 @@
 //		}
 //	}
 //
-// The test fails if a lease is still held when it ends.
+// The test fails if it forgets to release a lease. The server uses no sockets, so it also works with
+// testing/synctest, where waiting for a lock to expire takes no real time.
 //
-// A test that gives its own [Node] can let it fail, hang, or lose its data, and with that the leases. Another provider
-// on the same nodes is another process that wants the same locks. To take a single lock from its holder, use
-// admin.RevokeNow; to end a lease in time, redlatch.HoldAtMost.
+// To test contention, pass the same [Node] to two providers, which then act as two processes. To test
+// failures, make the node fail, hang or restart. To take a single lock from its holder, use package admin.
 package redlatchtest

@@ -1,12 +1,10 @@
 package redlatchtest
 
 import (
+	"cmp"
 	"context"
-	"crypto/sha1"
-	"encoding/hex"
-	"errors"
+	"io"
 	"net"
-	"regexp"
 	"slices"
 	"strconv"
 	"sync"
@@ -17,85 +15,119 @@ import (
 	"github.com/redlatch/redlatch/redlatchtest/server"
 )
 
-// A Node is a Redis server in memory: a [core.Scripter] that can do all that locks ask of a client. The zero
-// value is an empty server that answers. It is safe for concurrent use.
+// A Node is an in-memory Redis server together with its adapter. Pass it to [New], or to [redlatch.New] outside
+// a test. The zero value is a healthy, empty server. It is safe for concurrent use.
 type Node struct {
-	mu        sync.Mutex
-	redis     *server.Server // nil: it is empty
-	restarts  int
-	fails     error         // what calls return; nil: they are served
-	hangs     chan struct{} // closed when the node answers again; nil: it does
-	calls     map[string]int
-	purposes  map[string]string // of scripts, by their SHA-1
-	listeners map[*listener]struct{}
+	mu            sync.Mutex
+	server        *server.Server // created by the first call after a start
+	fault         fault
+	subscriptions map[*subscription]struct{}
 }
 
 var (
-	_ core.Subscriber = (*Node)(nil)
-	_ core.Pipeliner  = (*Node)(nil)
+	_ core.Scripter      = (*Node)(nil)
+	_ core.Pipeliner     = (*Node)(nil)
+	_ core.Subscriber    = (*Node)(nil)
+	_ core.ReplicaWaiter = (*Node)(nil)
 )
 
-// A listener is one subscription.
-type listener struct {
+// A fault is what is wrong with a node. The zero value means that nothing is.
+type fault struct {
+	err        error         // returned by every call
+	hangEnded  chan struct{} // if not nil, calls block until it is closed
+	noReplicas bool
+}
+
+type subscription struct {
 	channel  string
 	messages chan string
 	broken   chan struct{}
 }
 
-// errRefused is what a client says of a server that is not there.
-var errRefused = &net.OpError{Op: "dial", Net: "tcp", Err: syscall.ECONNREFUSED}
+// maxBufferedMessages is how far a subscriber may fall behind before it misses messages.
+const maxBufferedMessages = 1024
 
-// Fail lets every call fail with err until [Node.Recover]. err is a server's reply such as "LOADING ..."; nil: the
-// server cannot be reached. The data stay.
+var errUnreachable error = &net.OpError{Op: "dial", Net: "tcp", Err: syscall.ECONNREFUSED}
+
+// Fail makes every call fail with err, which is usually an error reply such as "LOADING Redis is loading the
+// dataset in memory". If err is nil, the node refuses connections. It keeps its data.
+//
+// A node has one fault at a time, which lasts until [Node.Recover] is called or another fault replaces it.
 func (n *Node) Fail(err error) {
-	if err == nil {
-		err = errRefused
-	}
-	n.become(err, nil)
-	n.disconnect()
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.setFaultLocked(fault{err: cmp.Or(err, errUnreachable)})
+	n.breakSubscriptionsLocked()
 }
 
-// Hang leaves every call without an answer until [Node.Recover]. The call ends with its context, or is served then.
-func (n *Node) Hang() { n.become(nil, make(chan struct{})) }
+// Hang makes every call block until its context ends, or until the node recovers and runs it.
+func (n *Node) Hang() {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.setFaultLocked(fault{hangEnded: make(chan struct{})})
+}
 
-// Recover ends Fail and Hang.
-func (n *Node) Recover() { n.become(nil, nil) }
+// DisconnectReplicas keeps the node's writes from being acknowledged, so that locks with Options.MinReplicas
+// fail. A healthy node has as many replicas as a provider asks for.
+func (n *Node) DisconnectReplicas() {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.setFaultLocked(fault{noReplicas: true})
+}
 
-// Restart ends Fail and Hang, and the node comes back empty, as a server without persistence does. So leases on it are
-// lost: a holder finds out when it extends its lease the next time, or by [redlatch.Lease.Confirm].
+// Recover ends the node's fault.
+func (n *Node) Recover() {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.setFaultLocked(fault{})
+}
+
+// Restart ends the node's fault and erases its data, as restarting a server without persistence does. A holder
+// learns that its lock is gone at its next extension, or by calling [core.Lease.Confirm].
 func (n *Node) Restart() {
-	n.become(nil, nil)
-	n.disconnect()
+	// Fencing tokens follow the clock, so they would repeat if a restart took no virtual time.
+	time.Sleep(time.Millisecond)
+
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	n.redis, n.purposes = nil, nil
-	n.restarts++
+	n.server = nil
+	n.setFaultLocked(fault{})
+	n.breakSubscriptionsLocked()
 }
 
-func (n *Node) become(fails error, hangs chan struct{}) {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	if n.hangs != nil {
-		close(n.hangs)
+func (n *Node) setFaultLocked(f fault) {
+	if n.fault.hangEnded != nil {
+		close(n.fault.hangEnded)
 	}
-	n.fails, n.hangs = fails, hangs
+	n.fault = f
 }
 
-func (n *Node) disconnect() {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	for l := range n.listeners {
-		close(l.broken)
+func (n *Node) breakSubscriptionsLocked() {
+	for s := range n.subscriptions {
+		close(s.broken)
 	}
-	n.listeners = nil
+	n.subscriptions = nil
 }
 
-// Calls returns how many commands the node has served for a purpose: "acquire", "extend" or "release", for example; ""
-// counts all.
-func (n *Node) Calls(purpose string) int {
+// serve waits while the node hangs, and then calls f with n.mu held unless the node is failing.
+func (n *Node) serve(ctx context.Context, f func()) error {
 	n.mu.Lock()
+	for n.fault.hangEnded != nil {
+		hangEnded := n.fault.hangEnded
+		n.mu.Unlock()
+		select {
+		case <-hangEnded:
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+		n.mu.Lock()
+	}
 	defer n.mu.Unlock()
-	return n.calls[purpose]
+
+	if n.fault.err == nil {
+		f()
+	}
+	return n.fault.err
 }
 
 // Eval implements [core.Scripter].
@@ -108,134 +140,93 @@ func (n *Node) EvalSha(ctx context.Context, sha1 string, keys, args []string) (a
 	return core.PipelineOne(ctx, n, core.Call{Command: "EVALSHA", Script: sha1, Keys: keys, Args: args})
 }
 
-// Route implements [core.Pipeliner]. All keys are on one server.
+// Route implements [core.Pipeliner].
 func (n *Node) Route(string) (server string, ok bool) { return "", true }
 
-// reached waits while the node hangs, and returns an error if the node fails or ctx ends. It is called with mu held, which it
-// gives up meanwhile.
-func (n *Node) reached(ctx context.Context) error {
-	for n.hangs != nil {
-		hangs := n.hangs
-		n.mu.Unlock()
-		select {
-		case <-hangs:
-		case <-ctx.Done():
-		}
-		n.mu.Lock()
-		if ctx.Err() != nil {
-			return ctx.Err()
-		}
-	}
-	return n.fails
+// Pipeline implements [core.Pipeliner].
+func (n *Node) Pipeline(ctx context.Context, calls []core.Call) (replies []any, err error) {
+	err = n.serve(ctx, func() { replies = n.runLocked(calls) })
+	return replies, err
 }
 
-// Pipeline implements [core.Pipeliner].
-func (n *Node) Pipeline(ctx context.Context, calls []core.Call) ([]any, error) {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	if err := n.reached(ctx); err != nil {
-		return nil, err
+// PipelineAndWait implements [core.ReplicaWaiter].
+func (n *Node) PipelineAndWait(ctx context.Context, calls []core.Call, replicas int, timeout time.Duration) (
+	replies []any, acknowledged int, err error,
+) {
+	var noReplicas bool
+	if err := n.serve(ctx, func() { replies, noReplicas = n.runLocked(calls), n.fault.noReplicas }); err != nil {
+		return nil, 0, err
 	}
-	if n.redis == nil {
-		n.start()
+	if !noReplicas {
+		return replies, replicas, nil
 	}
+
+	select {
+	case <-time.After(timeout):
+		return replies, 0, nil
+	case <-ctx.Done():
+		return nil, 0, ctx.Err()
+	}
+}
+
+func (n *Node) runLocked(calls []core.Call) []any {
+	if n.server == nil {
+		n.server = server.New(time.Now)
+		n.server.Publish = n.publishLocked
+	}
+
 	replies := make([]any, len(calls))
 	for i, call := range calls {
-		c := slices.Concat([]string{call.Command, call.Script, strconv.Itoa(len(call.Keys))}, call.Keys, call.Args)
-		replies[i] = n.redis.Do(c...)
-		if _, failed := replies[i].(server.Error); !failed {
-			n.count(c)
-		}
+		head := []string{call.Command, call.Script, strconv.Itoa(len(call.Keys))}
+		replies[i] = n.server.Do(slices.Concat(head, call.Keys, call.Args)...)
 	}
-	return replies, nil
+	return replies
 }
 
-// start starts the server. Each restart takes it a millisecond by its own clock. So fencing tokens rise, which are
-// times, although a test's time stands still.
-func (n *Node) start() {
-	late := time.Duration(n.restarts) * time.Millisecond
-	n.redis = server.New(func() time.Time { return time.Now().Add(late) })
-	n.redis.Publish, n.redis.Subscribers = n.publish, n.subscribers
-	if n.calls == nil {
-		n.calls = map[string]int{}
-	}
-	n.purposes = map[string]string{}
-}
-
-// heading finds the names of the files that a script is made of. The last one is its purpose.
-var heading = regexp.MustCompile(`(?m)^-- (\w+)\.lua: `)
-
-// count counts a command that was served.
-func (n *Node) count(command []string) {
-	purpose := ""
-	switch command[0] {
-	case "EVAL":
-		if files := heading.FindAllStringSubmatch(command[1], -1); files != nil {
-			purpose = files[len(files)-1][1]
-		}
-		sum := sha1.Sum([]byte(command[1]))
-		n.purposes[hex.EncodeToString(sum[:])] = purpose
-	case "EVALSHA":
-		purpose = n.purposes[command[1]]
-	}
-	n.calls[""]++
-	if purpose != "" {
-		n.calls[purpose]++
-	}
-}
-
-// subscribers counts them. It is called with mu held.
-func (n *Node) subscribers(channel string) (count int) {
-	for l := range n.listeners {
-		if l.channel == channel {
-			count++
-		}
-	}
-	return count
-}
-
-// publish sends a message to the subscribers. It is called with mu held.
-func (n *Node) publish(channel, message string) (heard int) {
-	for l := range n.listeners {
-		if l.channel != channel {
+func (n *Node) publishLocked(channel, message string) (receivers int) {
+	for s := range n.subscriptions {
+		if s.channel != channel {
 			continue
 		}
-		heard++
+		receivers++
 		select {
-		case l.messages <- message:
-		default: // a server drops a slow subscriber's messages, too
+		case s.messages <- message:
+		default:
 		}
 	}
-	return heard
+	return receivers
 }
 
 // Subscribe implements [core.Subscriber].
-func (n *Node) Subscribe(ctx context.Context, channel string, ready func(), deliver func(payload string)) error {
-	l := &listener{channel, make(chan string, 1024), make(chan struct{})}
-	n.mu.Lock()
-	if err := n.reached(ctx); err != nil {
-		n.mu.Unlock()
+func (n *Node) Subscribe(ctx context.Context, channel string, ready func(), deliver func(message string)) error {
+	s := &subscription{channel, make(chan string, maxBufferedMessages), make(chan struct{})}
+	if err := n.serve(ctx, func() { n.subscribeLocked(s) }); err != nil {
 		return err
 	}
-	if n.listeners == nil {
-		n.listeners = map[*listener]struct{}{}
-	}
-	n.listeners[l] = struct{}{}
-	n.mu.Unlock()
-	defer func() {
-		n.mu.Lock()
-		defer n.mu.Unlock()
-		delete(n.listeners, l)
-	}()
+	defer n.unsubscribe(s)
+
 	ready()
 	for {
 		select {
-		case message := <-l.messages:
+		case message := <-s.messages:
 			deliver(message)
-		case <-l.broken:
-			return errors.New("connection reset")
+		case <-s.broken:
+			return io.EOF
 		case <-ctx.Done():
 			return ctx.Err()
 		}
 	}
+}
+
+func (n *Node) subscribeLocked(s *subscription) {
+	if n.subscriptions == nil {
+		n.subscriptions = map[*subscription]struct{}{}
+	}
+	n.subscriptions[s] = struct{}{}
+}
+
+func (n *Node) unsubscribe(s *subscription) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	delete(n.subscriptions, s)
 }

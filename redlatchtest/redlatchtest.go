@@ -1,59 +1,96 @@
 package redlatchtest
 
 import (
-	"sync/atomic"
+	"maps"
+	"slices"
+	"sync"
 	"testing"
 	"time"
 
 	"github.com/redlatch/redlatch"
-	"github.com/redlatch/redlatch/core"
 	"github.com/redlatch/redlatch/observe"
 )
 
-// New returns a provider of locks on these nodes; without any, on a new one. At the end of the test it is closed, and
-// the test fails if a lease is still held. opts may be nil.
+const (
+	// releaseGrace is how long holders have to release their leases when the test ends. A goroutine that
+	// stops with the test's context does that concurrently with the cleanup.
+	releaseGrace = time.Second
+
+	// pollInterval is long enough for the observer to receive an event.
+	pollInterval = 2 * time.Millisecond
+)
+
+// New returns a provider of locks on the given nodes, or on one new node if there are none. opts may be nil.
+//
+// The provider is closed when the test ends. The test fails if a lease is still held a second later, because in
+// production nothing would ever free that lock. Locks with a fixed TTL and owned locks may be left to expire.
 func New(tb testing.TB, opts *redlatch.Options, nodes ...*Node) *redlatch.Provider {
 	tb.Helper()
 	if len(nodes) == 0 {
-		nodes = []*Node{{}}
+		nodes = []*Node{new(Node)}
 	}
-	scripters := make([]core.Scripter, len(nodes))
-	for i, n := range nodes {
-		scripters[i] = n
+	scripters := make([]redlatch.Scripter, len(nodes))
+	for i, node := range nodes {
+		scripters[i] = node
 	}
-	var own redlatch.Options
+
+	var options redlatch.Options
 	if opts != nil {
-		own = *opts
+		options = *opts
 	}
-	var ending atomic.Bool
-	var leases atomic.Int32 // that are held
-	tell := own.Observer
-	own.Observer = func(e observe.Event) {
-		switch e.Kind {
-		case observe.Acquired:
-			leases.Add(1)
-		case observe.Released, observe.Lost:
-			leases.Add(-1)
-		}
-		if e.Kind == observe.Released && e.Reason == observe.Closed && ending.Load() {
-			tb.Errorf("redlatchtest: the %s %q is still held after %v, at the end of the test", e.Type, e.Lock, e.Took)
-		}
-		if tell != nil {
-			tell(e)
-		}
-	}
-	locks, err := redlatch.New(&own, scripters...)
+	tracker := &leaseTracker{leases: map[string]observe.Event{}}
+	options.Observer = observe.Combine(tracker.observe, options.Observer)
+
+	locks, err := redlatch.New(&options, scripters...)
 	if err != nil {
 		tb.Fatal(err)
 	}
 	tb.Cleanup(func() {
-		// A holder that stops with the test's context has a second to release.
-		began := time.Now()
-		for wait := true; wait; wait = leases.Load() > 0 && time.Since(began) < time.Second {
-			time.Sleep(2 * time.Millisecond) // the observer is told a millisecond later
+		tb.Helper()
+		tracker.awaitReleases()
+		_ = locks.Close() // the test may have left the nodes failing
+		for _, e := range tracker.held() {
+			tb.Errorf("redlatchtest: %s %q is still held at the end of the test", e.Type, e.Lock)
 		}
-		ending.Store(true)
-		_ = locks.Close() // the nodes may be failing, as the test wants it
 	})
 	return locks
+}
+
+// A leaseTracker records the leases that their holders have yet to release.
+type leaseTracker struct {
+	mu        sync.Mutex
+	leases    map[string]observe.Event // the Acquired event of each, by ID
+	graceOver bool                     // from now on, a lease that Close ends has been forgotten by the test
+}
+
+func (t *leaseTracker) observe(e observe.Event) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+
+	endedByCleanup := t.graceOver && e.Reason == observe.Closed
+	switch {
+	case e.Kind == observe.Acquired && !e.Fixed:
+		t.leases[e.ID] = e
+	case e.Kind == observe.Released && !endedByCleanup, e.Kind == observe.Lost:
+		delete(t.leases, e.ID)
+	}
+}
+
+// awaitReleases returns when no lease is held, or after releaseGrace.
+func (t *leaseTracker) awaitReleases() {
+	deadline := time.Now().Add(releaseGrace)
+	time.Sleep(pollInterval)
+	for len(t.held()) > 0 && time.Now().Before(deadline) {
+		time.Sleep(pollInterval)
+	}
+
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.graceOver = true
+}
+
+func (t *leaseTracker) held() []observe.Event {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return slices.Collect(maps.Values(t.leases))
 }

@@ -12,85 +12,97 @@ import (
 	"github.com/yuin/gopher-lua/parse"
 )
 
-// Scripts run in one Lua state that outlives them, as in Redis, and can leave nothing behind in it. miniredis makes a
-// new state for each script, which costs more than the script itself.
-
-// strict is what keeps scripts from leaving globals.
-const strict = `
+// forbidGlobals keeps a script from reading or leaving global variables, as Redis does.
+const forbidGlobals = `
 setmetatable(_G, {
-  __newindex = function(_, n) error("Attempt to modify a readonly table, global " .. tostring(n), 2) end,
-  __index = function(_, n) error("Script attempted to access nonexistent global variable '" .. tostring(n) .. "'", 2) end,
+  __newindex = function(_, name) error('Attempt to create the global variable ' .. tostring(name), 2) end,
+  __index = function(_, name) error('Attempt to read the undefined global variable ' .. tostring(name), 2) end,
 })`
 
+// openLua creates the Lua state that all scripts share. miniredis would create one for each run, which takes
+// much longer than the script itself.
 func (s *Server) openLua() {
 	s.lua = lua.NewState(lua.Options{SkipOpenLibs: true})
 	for name, open := range map[string]lua.LGFunction{
-		lua.BaseLibName: lua.OpenBase, lua.TabLibName: lua.OpenTable, lua.StringLibName: lua.OpenString, lua.MathLibName: lua.OpenMath,
+		lua.BaseLibName:   lua.OpenBase,
+		lua.TabLibName:    lua.OpenTable,
+		lua.StringLibName: lua.OpenString,
+		lua.MathLibName:   lua.OpenMath,
 	} {
 		must(s.lua.CallByParam(lua.P{Fn: s.lua.NewFunction(open), Protect: true}, lua.LString(name)))
 	}
+
 	redis := s.lua.NewTable()
 	s.lua.SetFuncs(redis, map[string]lua.LGFunction{
-		"call":         func(l *lua.LState) int { return s.call(l, true) },
-		"pcall":        func(l *lua.LState) int { return s.call(l, false) },
+		"call":         func(l *lua.LState) int { return s.redisCall(l, true) },
+		"pcall":        func(l *lua.LState) int { return s.redisCall(l, false) },
 		"error_reply":  func(l *lua.LState) int { l.Push(s.toLua(Error(l.CheckString(1)))); return 1 },
 		"status_reply": func(l *lua.LState) int { l.Push(s.toLua(status(l.CheckString(1)))); return 1 },
 	})
 	s.lua.SetGlobal("redis", redis)
-	must(s.lua.DoString(strict))
+	must(s.lua.DoString(forbidGlobals))
 }
 
-// script runs EVAL, or EVALSHA, with these arguments.
-func (s *Server) script(source bool, args []string) any {
+// runScript runs the command EVAL or EVALSHA.
+func (s *Server) runScript(command string, args []string) any {
 	if len(args) < 2 {
 		return Error("ERR wrong number of arguments")
 	}
-	n, err := strconv.Atoi(args[1])
-	if err != nil || n < 0 || n > len(args)-2 {
+	sourceOrDigest, keysAndArgs := args[0], args[2:]
+	numKeys, err := strconv.Atoi(args[1])
+	if err != nil || numKeys < 0 || numKeys > len(keysAndArgs) {
 		return Error("ERR Number of keys can't be greater than number of args")
 	}
-	proto := s.scripts[args[0]]
-	if source {
-		if proto, err = compile(args[0]); err != nil {
+
+	script := s.scripts[sourceOrDigest]
+	if command == "EVAL" {
+		if script, err = compile(sourceOrDigest); err != nil {
 			return Error("ERR Error compiling script (new function): " + err.Error())
 		}
-		sum := sha1.Sum([]byte(args[0]))
-		s.scripts[hex.EncodeToString(sum[:])] = proto
+		digest := sha1.Sum([]byte(sourceOrDigest))
+		s.scripts[hex.EncodeToString(digest[:])] = script
 	}
-	if proto == nil {
+	if script == nil {
 		return Error("NOSCRIPT No matching script. Please use EVAL.")
 	}
-	s.lua.G.Global.RawSetString("KEYS", s.list(args[2:2+n]))
-	s.lua.G.Global.RawSetString("ARGV", s.list(args[2+n:]))
-	defer s.lua.SetTop(0)
-	s.lua.Push(s.lua.NewFunctionFromProto(proto))
-	if err := s.lua.PCall(0, 1, nil); err != nil {
-		var raised *lua.ApiError
-		if errors.As(err, &raised) {
-			if reply, is := fromLua(raised.Object).(Error); is { // of redis.call
-				return reply
-			}
-		}
-		return Error("ERR " + strings.ReplaceAll(err.Error(), "\n", " "))
-	}
-	return fromLua(s.lua.Get(-1))
+	return s.execute(script, keysAndArgs[:numKeys], keysAndArgs[numKeys:])
 }
 
-func (s *Server) list(words []string) *lua.LTable {
-	t := s.lua.CreateTable(len(words), 0)
-	for i, w := range words {
-		t.RawSetInt(i+1, lua.LString(w))
+func (s *Server) execute(script *lua.FunctionProto, keys, args []string) any {
+	s.lua.G.Global.RawSetString("KEYS", s.newArray(keys))
+	s.lua.G.Global.RawSetString("ARGV", s.newArray(args))
+	defer s.lua.SetTop(0)
+
+	s.lua.Push(s.lua.NewFunctionFromProto(script))
+	err := s.lua.PCall(0, 1, nil)
+	if err == nil {
+		return fromLua(s.lua.Get(-1))
+	}
+
+	var raised *lua.ApiError
+	if errors.As(err, &raised) {
+		if reply, ok := fromLua(raised.Object).(Error); ok { // raised by redis.call
+			return reply
+		}
+	}
+	return Error("ERR " + strings.ReplaceAll(err.Error(), "\n", " "))
+}
+
+func (s *Server) newArray(elements []string) *lua.LTable {
+	t := s.lua.CreateTable(len(elements), 0)
+	for i, element := range elements {
+		t.RawSetInt(i+1, lua.LString(element))
 	}
 	return t
 }
 
-// call is redis.call, which raises the server's errors, and redis.pcall, which returns them.
-func (s *Server) call(l *lua.LState, raise bool) int {
+// redisCall implements redis.call, which raises error replies, and redis.pcall, which returns them.
+func (s *Server) redisCall(l *lua.LState, raiseErrors bool) int {
 	command := make([]string, l.GetTop())
 	for i := range command {
-		switch a := l.Get(i + 1).(type) {
+		switch arg := l.Get(i + 1).(type) {
 		case lua.LNumber, lua.LString:
-			command[i] = a.String()
+			command[i] = arg.String()
 		default:
 			l.RaiseError("Lua redis lib command arguments must be strings or integers")
 		}
@@ -98,18 +110,19 @@ func (s *Server) call(l *lua.LState, raise bool) int {
 	if len(command) == 0 {
 		l.RaiseError("Please specify at least one argument for this redis.call() call")
 	}
-	reply := s.run(command)
-	v := s.toLua(reply)
-	if _, failed := reply.(Error); failed && raise {
-		l.Error(v, 1)
+
+	reply := s.runCommand(command)
+	value := s.toLua(reply)
+	if _, isError := reply.(Error); isError && raiseErrors {
+		l.Error(value, 1)
 	}
-	l.Push(v)
+	l.Push(value)
 	return 1
 }
 
-// toLua turns a reply into what a script sees.
+// toLua converts a reply to a Lua value, by the rules of Redis.
 func (s *Server) toLua(reply any) lua.LValue {
-	field := func(name, text string) lua.LValue {
+	tableWith := func(name, text string) lua.LValue {
 		t := s.lua.NewTable()
 		t.RawSetString(name, lua.LString(text))
 		return t
@@ -120,9 +133,9 @@ func (s *Server) toLua(reply any) lua.LValue {
 	case string:
 		return lua.LString(r)
 	case status:
-		return field("ok", string(r))
+		return tableWith("ok", string(r))
 	case Error:
-		return field("err", string(r))
+		return tableWith("err", string(r))
 	case []any:
 		t := s.lua.CreateTable(len(r), 0)
 		for i, v := range r {
@@ -133,7 +146,7 @@ func (s *Server) toLua(reply any) lua.LValue {
 	return lua.LFalse
 }
 
-// fromLua turns what a script returns into a reply.
+// fromLua converts a script's result to a reply, by the rules of Redis.
 func fromLua(v lua.LValue) any {
 	switch v := v.(type) {
 	case lua.LNumber:
@@ -151,16 +164,17 @@ func fromLua(v lua.LValue) any {
 		if text := v.RawGetString("ok"); text != lua.LNil {
 			return status(text.String())
 		}
-		all := make([]any, 0, v.Len())
+		array := make([]any, 0, v.Len())
 		for i := 1; v.RawGetInt(i) != lua.LNil; i++ {
-			all = append(all, fromLua(v.RawGetInt(i)))
+			array = append(array, fromLua(v.RawGetInt(i)))
 		}
-		return all
+		return array
 	}
 	return nil
 }
 
-var compiled sync.Map // source to *lua.FunctionProto
+// compiled maps the source of each script to its *lua.FunctionProto, which all servers share.
+var compiled sync.Map
 
 func compile(source string) (*lua.FunctionProto, error) {
 	if p, ok := compiled.Load(source); ok {

@@ -1,5 +1,7 @@
-// Package server is a Redis server without a socket, for the nodes of a test. The commands and the data are
-// miniredis', and scripts run as in Redis. [New] works in a bubble of testing/synctest.
+// Package server is an in-memory Redis server without a socket. It takes its commands and data types from
+// miniredis, and adds a replaceable clock and a Lua state that is reused. It works with testing/synctest.
+//
+// It is the basis of redlatchtest.Node and of this project's simulation, and its API may change in any version.
 package server
 
 import (
@@ -17,152 +19,157 @@ import (
 	"github.com/redlatch/redlatch/core"
 )
 
-// A Server is one Redis server. It must not be used by two goroutines at a time. Its fields may be set whenever no
-// command runs.
+// A Server is one Redis server. It is not safe for concurrent use. Its fields may be changed between commands.
 type Server struct {
-	*miniredis.Miniredis // the data
+	*miniredis.Miniredis
 
-	// Started is when the server did, by its own clock, as INFO tells.
+	// Started is when the server started, on its own clock. INFO derives the uptime from it.
 	Started time.Time
-	// Publish takes a message and returns how many have heard it. nil: nobody listens.
+
+	// Publish delivers a message and returns the number of receivers. If it is nil, messages are discarded.
 	Publish func(channel, message string) int
-	// Subscribers returns how many listen to a channel. nil: nobody does.
-	Subscribers func(channel string) int
-	// Refuse returns the error that the server answers instead of running a command, which may be one within a
-	// script; "": it runs. It is not asked about EVAL and EVALSHA. nil: everything runs.
+
+	// Refuse, if not nil, is called before each command other than EVAL and EVALSHA, including the commands of
+	// scripts. It returns the error to reply with, or "" to let the command run.
 	Refuse func(command []string) string
 
-	now    func() time.Time
-	synced time.Time // TTLs have run until then
-	buf    bytes.Buffer
-	peer   *server.Peer
+	now      func() time.Time
+	syncedAt time.Time    // the time that miniredis believes it is
+	peer     *server.Peer // the only client; its replies go to output
+	output   bytes.Buffer
 
 	lua     *lua.LState
-	scripts map[string]*lua.FunctionProto // by SHA-1
+	scripts map[string]*lua.FunctionProto // by SHA-1 digest
 }
 
-// New returns an empty server whose clock is now.
+// New returns an empty server that reads the time from now.
 func New(now func() time.Time) *Server {
-	s := &Server{Miniredis: miniredis.NewMiniRedis(), now: now, Started: now(), synced: now(), scripts: map[string]*lua.FunctionProto{}}
-	conn, err := s.Dial() // starts the server without a listener
+	start := now()
+	s := &Server{
+		Miniredis: miniredis.NewMiniRedis(),
+		Started:   start,
+		now:       now,
+		syncedAt:  start,
+		scripts:   map[string]*lua.FunctionProto{},
+	}
+
+	conn, err := s.Dial() // starts miniredis without a listener
 	must(err)
 	must(conn.Close())
-	s.Server().SetPreHook(s.hook)
-	s.peer = server.NewPeer(bufio.NewWriter(&s.buf))
-	s.SetTime(s.synced)
+
+	s.Server().SetPreHook(s.intercept)
+	s.peer = server.NewPeer(bufio.NewWriter(&s.output))
+	s.SetTime(start)
 	s.openLua()
 	return s
 }
 
-// must is for what cannot fail.
 func must(err error) {
 	if err != nil {
 		panic(err)
 	}
 }
 
-// Sync lets the server's time pass up to now. [Server.Do] does that by itself.
+// Sync expires the keys whose time has come. [Server.Do] calls it; the methods of miniredis do not.
 func (s *Server) Sync() {
 	now := s.now()
-	if elapsed := now.Sub(s.synced); elapsed != 0 {
-		s.FastForward(elapsed) // a negative one, after a step back, lengthens TTLs as Redis does
+	if elapsed := now.Sub(s.syncedAt); elapsed != 0 {
+		s.FastForward(elapsed) // if the clock was set back, this lengthens the TTLs, as in Redis
 		s.SetTime(now)
-		s.synced = now
+		s.syncedAt = now
 	}
 }
 
-// Do runs a command and returns its reply: an int64, a string, nil, a []any of these, or an [Error].
+// Do runs a command and returns its reply: an int64, a string, nil, an [Error], or a []any of these.
 func (s *Server) Do(command ...string) any {
 	s.Sync()
-	var reply any
 	switch name := strings.ToUpper(command[0]); name {
 	case "EVAL", "EVALSHA":
-		reply = s.script(name == "EVAL", command[1:])
+		return statusToString(s.runScript(name, command[1:]))
 	default:
-		reply = s.run(command)
+		return statusToString(s.runCommand(command))
 	}
-	if text, is := reply.(status); is {
+}
+
+// An Error is an error reply.
+type Error string
+
+func (e Error) Error() string { return string(e) }
+
+// Is makes a NOSCRIPT reply match [core.ErrNoScript].
+func (e Error) Is(target error) bool {
+	return target == core.ErrNoScript && strings.HasPrefix(string(e), "NOSCRIPT ")
+}
+
+// A status is a reply such as OK. Only scripts can tell it from a string.
+type status string
+
+func statusToString(reply any) any {
+	if text, ok := reply.(status); ok {
 		return string(text)
 	}
 	return reply
 }
 
-// An Error is an error reply, as the server sent it. That of a script that is not cached is [core.ErrNoScript].
-type Error string
-
-func (e Error) Error() string { return string(e) }
-
-func (e Error) Is(target error) bool {
-	return target == core.ErrNoScript && strings.HasPrefix(string(e), "NOSCRIPT ")
-}
-
-// run runs one command that is no script.
-func (s *Server) run(command []string) any {
+// runCommand runs any command other than a script.
+func (s *Server) runCommand(command []string) any {
 	if s.Refuse != nil {
 		if text := s.Refuse(command); text != "" {
 			return Error(text)
 		}
 	}
-	s.buf.Reset()
+
+	s.output.Reset()
 	s.Server().Dispatch(s.peer, command)
 	s.peer.Flush()
-	reply, _ := read(s.buf.Bytes())
+	reply, _ := parseReply(s.output.Bytes())
 	return reply
 }
 
-// hook serves what miniredis would send to sockets, or does not know.
-func (s *Server) hook(p *server.Peer, name string, args ...string) bool {
+// intercept handles the commands for which miniredis needs sockets or has no clock.
+func (s *Server) intercept(peer *server.Peer, name string, args ...string) (handled bool) {
 	switch {
 	case name == "PUBLISH" && len(args) == 2:
-		heard := 0
+		receivers := 0
 		if s.Publish != nil {
-			heard = s.Publish(args[0], args[1])
+			receivers = s.Publish(args[0], args[1])
 		}
-		p.WriteInt(heard)
-	case name == "PUBSUB" && len(args) == 2 && strings.EqualFold(args[0], "NUMSUB") && s.Subscribers != nil:
-		p.WriteLen(2)
-		p.WriteBulk(args[1])
-		p.WriteInt(s.Subscribers(args[1]))
+		peer.WriteInt(receivers)
 	case name == "INFO" && len(args) == 1 && strings.EqualFold(args[0], "server"):
-		up := s.synced.Unix() - s.Started.Unix() // as Redis does it
-		p.WriteBulk(fmt.Sprintf("# Server\r\nredis_version:7.0.15\r\nuptime_in_seconds:%d\r\nuptime_in_days:%d\r\n", up, up/86400))
+		uptime := s.syncedAt.Unix() - s.Started.Unix() // Redis, too, subtracts whole seconds
+		peer.WriteBulk(fmt.Sprintf("# Server\r\nredis_version:7.0.15\r\nuptime_in_seconds:%d\r\n", uptime))
 	default:
 		return false
 	}
 	return true
 }
 
-// A status is a reply such as OK, which scripts can tell from a string.
-type status string
+// parseReply returns the RESP2 reply at the start of data, and the bytes that follow it. The parser of
+// miniredis will not do, because it cannot tell a status from a string.
+func parseReply(data []byte) (reply any, rest []byte) {
+	header, rest, _ := bytes.Cut(data, []byte("\r\n"))
+	kind, text := header[0], string(header[1:])
+	n, _ := strconv.ParseInt(text, 10, 64)
 
-// read returns the reply that raw begins with, and the rest.
-func read(raw []byte) (reply any, rest []byte) {
-	line, rest, _ := bytes.Cut(raw, []byte("\r\n"))
-	text := string(line[1:])
-	switch n, _ := strconv.Atoi(text); line[0] {
-	case '+':
+	switch {
+	case kind == '+':
 		return status(text), rest
-	case '-':
+	case kind == '-':
 		return Error(text), rest
-	case ':':
-		return int64(n), rest
-	case '$':
-		if n < 0 {
-			return nil, rest
-		}
+	case kind == ':':
+		return n, rest
+	case n < 0:
+		return nil, rest
+	case kind == '$':
 		return string(rest[:n]), rest[n+2:]
-	case '*':
-		if n < 0 {
-			return nil, rest
+	case kind == '*':
+		array := make([]any, n)
+		for i := range array {
+			array[i], rest = parseReply(rest)
+			array[i] = statusToString(array[i])
 		}
-		all := make([]any, n)
-		for i := range all {
-			all[i], rest = read(rest)
-			if text, is := all[i].(status); is {
-				all[i] = string(text)
-			}
-		}
-		return all, rest
+		return array, rest
+	default:
+		panic(fmt.Sprintf("server: cannot parse the reply %q", data))
 	}
-	panic(fmt.Sprintf("server: got the reply %q", raw))
 }

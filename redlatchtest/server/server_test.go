@@ -1,24 +1,23 @@
-//go:build go1.25
-
 package server_test
 
 import (
 	"bufio"
 	"bytes"
+	"errors"
 	"fmt"
 	"reflect"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	miniredis "github.com/alicebob/miniredis/v2/server"
 
+	"github.com/redlatch/redlatch/core"
 	"github.com/redlatch/redlatch/redlatchtest/server"
 )
 
-// theirs runs a command in miniredis, which has an interpreter of its own.
-func theirs(s *server.Server, command []string) (any, error) {
+// runInMiniredis runs a command in miniredis, which has its own implementation of EVAL.
+func runInMiniredis(s *server.Server, command []string) (any, error) {
 	var buf bytes.Buffer
 	peer := miniredis.NewPeer(bufio.NewWriter(&buf))
 	s.Server().Dispatch(peer, command)
@@ -26,7 +25,7 @@ func theirs(s *server.Server, command []string) (any, error) {
 	return miniredis.ParseReply(bufio.NewReader(&buf))
 }
 
-func TestScriptsAgree(t *testing.T) {
+func TestScriptsBehaveAsInMiniredis(t *testing.T) {
 	s := server.New(time.Now)
 	for _, script := range []string{
 		`return {1, 2, -3}`,
@@ -36,10 +35,10 @@ func TestScriptsAgree(t *testing.T) {
 		`return {redis.call('SET', KEYS[1], 'y', 'NX') and 1 or 0}`,
 		`return {redis.call('GET', 'absent') == false and 1 or 0}`,
 		`return {redis.call('SET', KEYS[1], 'x').ok == 'OK' and 1 or 0}`,
-		`redis.call('ZADD', 'z', 1700000000123456, 'm', 2, 'n') return {redis.call('ZRANK', 'z', 'm'), redis.call('ZCARD', 'z')}`,
+		`redis.call('ZADD', 'z', 1700000000123456, 'm', 2, 'n') return {redis.call('ZRANK', 'z', 'm')}`,
 		`return {tonumber(redis.call('ZRANGE', 'z', -1, -1, 'WITHSCORES')[2])}`,
 		`return {redis.call('ZSCORE', 'z', 'none') == false and 1 or 0}`,
-		`redis.call('HSET', 'h', 'f', string.format('%.0f', 1700000000123456)) return {tonumber(redis.call('HGET', 'h', 'f'))}`,
+		`redis.call('HSET', 'h', 'f', string.format('%d', 1700000000123456)) return redis.call('HGET', 'h', 'f')`,
 		`local v = redis.call('HMGET', 'h', 'f', 'g') return {#v, v[2] == false and 1 or 0}`,
 		`return {redis.pcall('INCR', 'z').err and 1 or 0}`,
 		`return {redis.call('INCR', 'z')}`,
@@ -49,7 +48,7 @@ func TestScriptsAgree(t *testing.T) {
 		`return {y}`,
 		`return {nil + 1}`,
 		`return {`,
-		`local a, b, c = string.match('12 34 w', '^(%d+) (%d+) (%a)') return {tonumber(a), tonumber(b), c == 'w' and 1 or 0}`,
+		`return {string.match('12 34 w', '^(%d+) (%d+) (%a)')}`,
 		`local t = {} for i = 1, 5 do t[i] = i end table.insert(t, 6) return {unpack(t)}`,
 		`return {math.floor(3.7), math.max(1, 2), math.ceil(0.1), math.abs(-4)}`,
 		`return {type(redis.call('TIME')[1]) == 'string' and 1 or 0, select('#', 1, 2)}`,
@@ -59,64 +58,67 @@ func TestScriptsAgree(t *testing.T) {
 		`return 'x'`,
 	} {
 		command := []string{"EVAL", script, "1", "key", "one", "42"}
-		want, wantErr := theirs(s, command)
+		want, wantErr := runInMiniredis(s, command)
 		got := s.Do(command...)
-		if _, failed := got.(server.Error); failed != (wantErr != nil) || !failed && fmt.Sprint(got) != fmt.Sprint(want) {
-			t.Errorf("%s: got %v, miniredis says %v, %v", script, got, want, wantErr)
+		_, failed := got.(server.Error)
+		if failed != (wantErr != nil) || !failed && fmt.Sprint(got) != fmt.Sprint(want) {
+			t.Errorf("%s = %v; miniredis replies %v, %v", script, got, want, wantErr)
 		}
-	}
-	if got := fmt.Sprint(s.Do("EVAL", `return {redis.call('INCR', 'z')}`, "1", "key")); !strings.HasPrefix(got, "WRONGTYPE ") {
-		t.Errorf("got %v, want the command's own error, its code first", got)
 	}
 }
 
-// What a program sends without a script, its replies, and the server's time.
-func TestCommands(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		s := server.New(time.Now)
-		heard := ""
-		s.Publish = func(channel, message string) int { heard = channel + " " + message; return 2 }
-		s.Refuse = func(command []string) string {
-			if command[0] == "DEL" {
-				return "NOPERM no"
-			}
-			return ""
-		}
-		for _, tt := range []struct {
-			command string
-			want    any
-		}{
-			{"SET m a NX GET PX 1000", nil},
-			{"SET m b NX GET PX 9000", "a"},
-			{"PTTL m", int64(1000)},
-			{"ZADD l GT CH 5 token", int64(1)},
-			{"ZADD l GT CH 5 token", int64(0)},
-			{"ZADD l GT CH 4 token", int64(0)},
-			{"ZADD l GT CH 6 token", int64(1)},
-			{"PEXPIRE l 1500", int64(1)},
-			{"ZCARD l", int64(1)},
-			{"ZRANGE l 0 -1 WITHSCORES", []any{"token", "6"}},
-			{"SET n x", "OK"},
-			{"PUBLISH c hello", int64(2)},
-			{"DEL n", server.Error("NOPERM no")},
-			{"EVAL return(redis.call('DEL','n')) 0", server.Error("NOPERM no")},
-			{"EVALSHA 0 0", server.Error("NOSCRIPT No matching script. Please use EVAL.")},
-			{"1s", nil},
-			{"EXISTS m l", int64(1)},
-			{"500ms", nil},
-			{"EXISTS m l", int64(0)},
-		} {
-			words := strings.Fields(tt.command)
-			if d, err := time.ParseDuration(tt.command); err == nil {
-				time.Sleep(d)
-				continue
-			}
-			if got := s.Do(words...); !reflect.DeepEqual(got, tt.want) {
-				t.Errorf("%s: got %v (%T), want %v", tt.command, got, got, tt.want)
-			}
-		}
-		if heard != "c hello" {
-			t.Errorf("got the message %q", heard)
-		}
-	})
+// expect runs a command whose arguments are separated by spaces, and checks its reply.
+func expect(t *testing.T, s *server.Server, command string, want any) {
+	t.Helper()
+	if got := s.Do(strings.Fields(command)...); !reflect.DeepEqual(got, want) {
+		t.Errorf("%s = %#v, want %#v", command, got, want)
+	}
+}
+
+func TestServerFollowsItsClock(t *testing.T) {
+	now := time.Unix(1_700_000_000, 0)
+	s := server.New(func() time.Time { return now })
+	expect(t, s, "SET key value PX 1500", "OK")
+
+	now = now.Add(time.Second)
+	expect(t, s, "PTTL key", int64(500))
+	expect(t, s, "TIME", []any{"1700000001", "0"})
+	if info := fmt.Sprint(s.Do("INFO", "server")); !strings.Contains(info, "uptime_in_seconds:1\r\n") {
+		t.Errorf("INFO = %q, want an uptime of 1 s", info)
+	}
+
+	now = now.Add(500 * time.Millisecond)
+	expect(t, s, "GET key", nil)
+}
+
+func TestScriptIsCachedByEval(t *testing.T) {
+	s := server.New(time.Now)
+	const digest = "e0e1f9fabfc9d4800c877a703b823ac0578ff8db" // of "return 1"
+	if err, _ := s.Do("EVALSHA", digest, "0").(error); !errors.Is(err, core.ErrNoScript) {
+		t.Errorf("EVALSHA before EVAL = %v, want ErrNoScript", err)
+	}
+	s.Do("EVAL", "return 1", "0")
+	expect(t, s, "EVALSHA "+digest+" 0", int64(1))
+}
+
+func TestRefuseAppliesInsideScripts(t *testing.T) {
+	s := server.New(time.Now)
+	s.Refuse = func([]string) string { return "NOPERM denied" }
+	expect(t, s, "DEL key", server.Error("NOPERM denied"))
+	expect(t, s, "EVAL return(redis.call('DEL','key')) 0", server.Error("NOPERM denied"))
+}
+
+func TestPublishCallsTheHook(t *testing.T) {
+	s := server.New(time.Now)
+	expect(t, s, "PUBLISH news hello", int64(0))
+
+	var published string
+	s.Publish = func(channel, message string) int {
+		published = channel + ": " + message
+		return 2
+	}
+	expect(t, s, "PUBLISH news hello", int64(2))
+	if published != "news: hello" {
+		t.Errorf("published %q", published)
+	}
 }

@@ -60,7 +60,6 @@ func (n *Node) boot() {
 	n.redis = server.New(n.Clock.Now)
 	learn.Do(func() { learnCommands(n.redis) })
 	n.redis.Publish, n.redis.Refuse = n.publish, n.refuseCommand
-	n.redis.Subscribers = func(channel string) int { return len(n.subs[channel]) }
 	n.sync()
 }
 
