@@ -4,93 +4,68 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
-	"time"
+	"strconv"
 )
 
-// slots is the number of hash slots of a Redis Cluster.
-const slots = 16384
+const (
+	clusterSize  = 3
+	clusterSlots = 16384
+)
 
-// OpenCluster is [StartCluster] outside tests: three primaries, each with a third
-// of the slots. The caller closes the group.
+// OpenCluster is like [Open] for a Redis Cluster of three primaries, each with a third of the slots.
 func OpenCluster(ctx context.Context, cfg *Config) (*Group, error) {
-	const n = 3
-	g, err := prepare(ctx, request{n: n, topology: "cluster"}, cfg)
+	g, err := newGroup(ctx, cfg, request{count: clusterSize, linked: true})
 	if err != nil {
 		return nil, err
 	}
-	if err := g.start(ctx, n, cfg, nil); err != nil {
-		return nil, err
+	if err := g.add(ctx, clusterSize, spec{cluster: true}); err != nil {
+		return nil, errors.Join(err, g.Close())
 	}
-	if err := form(ctx, g.servers); err != nil {
-		return nil, errors.Join(fmt.Errorf("redistest: form the cluster: %w", err), g.Close())
+	if err := formCluster(ctx, g.servers); err != nil {
+		return nil, errors.Join(fmt.Errorf("redistest: forming a cluster: %w", err), g.Close())
 	}
 	return g, nil
 }
 
-// form makes a cluster of servers and waits until each of them serves.
-func form(ctx context.Context, servers []*Server) error {
-	ctx, cancel := context.WithTimeout(ctx, 30*time.Second)
+func formCluster(ctx context.Context, nodes []*Server) error {
+	ctx, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
-	n := len(servers)
-	for i, s := range servers {
-		first, last := i*slots/n, (i+1)*slots/n-1
-		commands := [][]string{
-			// Different epochs from the start: equal ones cost a round of elections.
-			{"CLUSTER", "SET-CONFIG-EPOCH", fmt.Sprint(i + 1)},
-			{"CLUSTER", "ADDSLOTSRANGE", fmt.Sprint(first), fmt.Sprint(last)},
+
+	for i, node := range nodes {
+		addSlots := []string{"CLUSTER", "ADDSLOTS"}
+		for slot := i * clusterSlots / len(nodes); slot < (i+1)*clusterSlots/len(nodes); slot++ {
+			addSlots = append(addSlots, strconv.Itoa(slot))
 		}
-		if i > 0 {
-			commands = append(commands, []string{"CLUSTER", "MEET", "127.0.0.1",
-				fmt.Sprint(servers[0].spec.port), fmt.Sprint(servers[0].spec.bus)})
+		commands := [][]string{
+			{"CLUSTER", "SET-CONFIG-EPOCH", strconv.Itoa(i + 1)}, // equal epochs take time to resolve
+			addSlots,
+		}
+		for _, peer := range nodes[:i] {
+			commands = append(commands, []string{"CLUSTER", "MEET", "127.0.0.1", strconv.Itoa(peer.spec.port)})
 		}
 		for _, command := range commands {
-			if _, err := call(ctx, s.Addr(), command...); err != nil {
+			if _, err := send(ctx, node.Addr(), command...); err != nil {
 				return err
 			}
 		}
 	}
-	for _, s := range servers {
-		if err := until(ctx, func() error { return serving(ctx, s.Addr(), servers) }); err != nil {
+
+	for _, node := range nodes {
+		if err := poll(ctx, func() error { return checkClusterState(ctx, node) }); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// serving reports why the node at addr does not yet know the whole cluster.
-func serving(ctx context.Context, addr string, servers []*Server) error {
-	reply, err := call(ctx, addr, "CLUSTER", "SLOTS")
+// checkClusterState returns an error until node knows who serves every slot.
+func checkClusterState(ctx context.Context, node *Server) error {
+	info, err := parseInfo(send(ctx, node.Addr(), "CLUSTER", "INFO"))
 	if err != nil {
 		return err
 	}
-	ranges, _ := reply.([]any)
-	missing := make(map[string]bool)
-	for _, s := range servers {
-		missing[s.Addr()] = true
-	}
-	for _, r := range ranges {
-		// first slot, last slot, [host, port, ...]
-		entry, _ := r.([]any)
-		if len(entry) < 3 {
-			return fmt.Errorf("%s: slots %v", addr, r)
-		}
-		primary, _ := entry[2].([]any)
-		if len(primary) < 2 {
-			return fmt.Errorf("%s: slots %v", addr, r)
-		}
-		delete(missing, net.JoinHostPort(fmt.Sprint(primary[0]), fmt.Sprint(primary[1])))
-	}
-	if len(missing) > 0 {
-		return fmt.Errorf("%s does not know %v yet", addr, missing)
-	}
-	fields, err := call(ctx, addr, "CLUSTER", "INFO")
-	if err != nil {
-		return err
-	}
-	state := parseInfo(fields)
-	if state["cluster_state"] != "ok" || state["cluster_slots_ok"] != fmt.Sprint(slots) {
-		return fmt.Errorf("%s: cluster_state %s, %s slots", addr, state["cluster_state"], state["cluster_slots_ok"])
+	if info["cluster_state"] != "ok" || info["cluster_slots_ok"] != strconv.Itoa(clusterSlots) {
+		return fmt.Errorf("%s has state %q and %s slots", node.Addr(), info["cluster_state"], info["cluster_slots_ok"])
 	}
 	return nil
 }

@@ -2,6 +2,7 @@ package redistest
 
 import (
 	"context"
+	"crypto/rand"
 	"fmt"
 	"strings"
 	"sync"
@@ -11,12 +12,12 @@ import (
 	"github.com/alicebob/miniredis/v2/server"
 )
 
-// embedded is the kind that runs miniredis in this process.
-type embedded struct{}
+// embeddedBackend runs miniredis in this process.
+type embeddedBackend struct{}
 
-func (embedded) serves(_ context.Context, req request) error {
-	if req.topology != "" {
-		return fmt.Errorf("miniredis is no %s: %w", req.topology, ErrUnsupported)
+func (embeddedBackend) check(_ context.Context, req request) error {
+	if req.linked {
+		return fmt.Errorf("miniredis has neither Cluster nor Sentinel: %w", ErrUnsupported)
 	}
 	if req.image != "" {
 		return fmt.Errorf("miniredis is not %s: %w", req.image, ErrUnsupported)
@@ -24,100 +25,83 @@ func (embedded) serves(_ context.Context, req request) error {
 	return nil
 }
 
-func (embedded) start(_ context.Context, _ int, spec spec) (node, error) {
-	n := &embeddedNode{redis: miniredis.NewMiniRedis(), spec: spec}
-	n.redis.ClockTTL(true) // keys expire by themselves, as on a real server
-	return n, n.listen()
+func (embeddedBackend) start(ctx context.Context, spec spec) (instance, error) {
+	e := &embedded{spec: spec}
+	e.resumed.L = &e.mu
+	return e, e.restart(ctx, true)
 }
 
-type embeddedNode struct {
-	redis *miniredis.Miniredis
+// An embedded is a miniredis server. It simulates faults in a hook that runs before each command.
+type embedded struct {
 	spec  spec
-	since time.Time
+	redis *miniredis.Miniredis
 
-	mu   sync.Mutex
-	gate chan struct{} // not nil: commands wait until it is closed
-	dead bool          // commands are dropped
+	mu      sync.Mutex
+	state   state
+	resumed sync.Cond // signaled when state changes
 }
 
-func (n *embeddedNode) addr() string { return fmt.Sprintf("127.0.0.1:%d", n.spec.port) }
+func (e *embedded) setState(s state) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	e.state = s
+	e.resumed.Broadcast()
+}
 
-func (n *embeddedNode) listen() error {
-	if err := n.redis.StartAddr(n.addr()); err != nil {
-		return fmt.Errorf("%w: %w", errPortTaken, err)
+// waitWhilePaused returns the state that follows any pause.
+func (e *embedded) waitWhilePaused() state {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	for e.state == paused {
+		e.resumed.Wait()
 	}
-	n.since = time.Now()
-	n.mu.Lock()
-	n.dead = false
-	n.mu.Unlock()
-	n.redis.Server().SetPreHook(n.before)
+	return e.state
+}
+
+func (e *embedded) addr() string                    { return e.spec.addr() }
+func (e *embedded) exitError(context.Context) error { return nil }
+func (e *embedded) remove() error                   { return e.kill(context.Background()) }
+
+func (e *embedded) pause(context.Context) error {
+	e.setState(paused)
 	return nil
 }
 
-// before runs before each command, and reports whether it has been dealt with.
-func (n *embeddedNode) before(c *server.Peer, cmd string, args ...string) bool {
-	n.mu.Lock()
-	gate := n.gate
-	n.mu.Unlock()
-	if gate != nil {
-		<-gate
-	}
-	n.mu.Lock()
-	dead := n.dead
-	n.mu.Unlock()
-	if dead {
-		return true
-	}
-	if cmd == "INFO" && len(args) == 1 && strings.EqualFold(args[0], "server") {
-		// miniredis has no such section, and scripts may ask for the uptime.
-		c.WriteBulk(fmt.Sprintf("# Server\r\nredis_version:7.0.0\r\nredis_mode:standalone\r\n"+
-			"run_id:%s\r\ntcp_port:%d\r\nuptime_in_seconds:%d\r\n",
-			n.spec.ident, n.spec.port, int(time.Since(n.since).Seconds())))
-		return true
-	}
-	return false
-}
-
-func (n *embeddedNode) ended(context.Context) error { return nil }
-
-func (n *embeddedNode) pause(context.Context) error {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	n.gate = make(chan struct{})
+func (e *embedded) resume(context.Context) error {
+	e.setState(running)
 	return nil
 }
 
-func (n *embeddedNode) resume(context.Context) error {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	n.open()
+func (e *embedded) kill(context.Context) error {
+	e.setState(killed)
+	e.redis.Close()
 	return nil
 }
 
-// open lets the commands that wait go on.
-func (n *embeddedNode) open() {
-	if n.gate != nil {
-		close(n.gate)
-		n.gate = nil
+func (e *embedded) restart(_ context.Context, empty bool) error {
+	if empty || !e.spec.AppendOnly {
+		e.redis = miniredis.NewMiniRedis()
+		e.redis.ClockTTL(true) // expire keys in real time
 	}
-}
+	e.setState(running)
+	if err := e.redis.StartAddr(e.addr()); err != nil {
+		return err
+	}
 
-func (n *embeddedNode) kill(context.Context) error {
-	n.mu.Lock()
-	n.dead = true // what waits, and what comes after it, is never answered
-	n.open()
-	n.mu.Unlock()
-	n.redis.Close() // waits for running commands
+	started, runID := time.Now(), rand.Text()
+	e.redis.Server().SetPreHook(func(peer *server.Peer, command string, args ...string) (handled bool) {
+		if e.waitWhilePaused() == killed {
+			return true // drop the command
+		}
+		// miniredis lacks this section, from which the restart guard reads the uptime.
+		if command == "INFO" && len(args) == 1 && strings.EqualFold(args[0], "server") {
+			peer.WriteBulk(fmt.Sprintf(infoServer, runID, e.spec.port, int(time.Since(started).Seconds())))
+			return true
+		}
+		return false
+	})
 	return nil
 }
 
-func (n *embeddedNode) restart(_ context.Context, empty bool) error {
-	if empty || !n.spec.appendOnly {
-		fresh := miniredis.NewMiniRedis()
-		fresh.ClockTTL(true)
-		n.redis = fresh
-	}
-	return n.listen()
-}
-
-func (n *embeddedNode) remove() error { return n.kill(context.Background()) }
+const infoServer = "# Server\r\nredis_version:7.0.0\r\nredis_mode:standalone\r\n" +
+	"run_id:%s\r\ntcp_port:%d\r\nuptime_in_seconds:%d\r\n"

@@ -1,108 +1,95 @@
 package redistest
 
 import (
+	"cmp"
 	"context"
+	_ "embed"
 	"fmt"
 	"os"
+	"os/exec"
+	"regexp"
 	"strings"
-	"testing"
 )
 
-// An Image names a server and its version: one of the constants, or, for
-// containers, the name of any local image whose entrypoint takes server flags.
+// An Image names a server and its version.
+//
+// For containers, each constant stands for a local image: Redis70 is redlatch/redis:7.0, and so on.
+// If that image is missing, it is built from Debian packages, which needs apt. On other systems, pull
+// an official image and tag it with that name. Any other Image is the name of a local image whose
+// entrypoint accepts server flags. This package never pulls images.
 type Image string
 
-// The servers that the project is tested on.
+// The servers on which redlatch is tested.
 const (
 	Redis70  Image = "redis-7.0"
 	Redis80  Image = "redis-8.0"
 	Valkey81 Image = "valkey-8.1"
 
-	// Valkey9 is the newest there is, from Debian testing. [Images] does not have it: it may be
-	// impossible to build one day.
+	// These come from a Debian release that is being retired and from one that is still changing, so
+	// building them may stop working. [Images] omits them.
+	Redis60 Image = "redis-6.0"
 	Valkey9 Image = "valkey-9"
 )
 
-var images = []Image{Redis70, Redis80, Valkey81}
+var stableImages = []Image{Redis70, Redis80, Valkey81}
 
-// Images returns the images that [Start] can serve here, for tests that run on each
-// of them. It leaves the others out and counts them; if REDLATCH_REQUIRED asks for
-// containers, the test fails instead, since their images can be built. If
-// REDLATCH_IMAGE is set, it returns that image alone. If the kind has no choice
-// (addresses, embedded), it returns an empty Image, which stands for what is there.
-func Images(tb testing.TB) []Image {
-	tb.Helper()
-	ctx := tb.Context()
-	kind, _, err := choose(ctx, "", request{n: 1})
-	if err != nil {
-		tb.Fatal(err)
-	}
-	if kind == Given || kind == Embedded {
-		for _, image := range images {
-			leftOut(tb.Name(), fmt.Sprintf("%s: the kind is %s", image, kind))
-		}
-		return []Image{""}
-	}
-	if image := wanted(""); image != "" {
-		return []Image{image}
-	}
-	var can []Image
-	for _, image := range images {
-		if err := sources[kind].serves(ctx, request{n: 1, image: image}); err != nil {
-			if Kind(os.Getenv("REDLATCH_REQUIRED")) == Containers {
-				tb.Fatalf("redistest: REDLATCH_REQUIRED asks for containers: %v", err)
-			}
-			leftOut(tb.Name(), fmt.Sprintf("%s: %v", image, err))
-			continue
-		}
-		can = append(can, image)
-	}
-	return can
+// debianSuites has the Debian release from which each image is built.
+var debianSuites = map[Image]string{
+	Redis60:  "bullseye",
+	Redis70:  "bookworm",
+	Redis80:  "trixie",
+	Valkey81: "trixie",
+	Valkey9:  "testing",
 }
 
-// wanted is the image that the caller or the environment names, or "".
-func wanted(image Image) Image {
-	if image != "" {
-		return image
+func defaultImage() Image { return Image(os.Getenv("REDLATCH_IMAGE")) }
+
+// tag returns the image's name in the container engine.
+func (i Image) tag() string {
+	if debianSuites[i] == "" {
+		return string(i)
 	}
-	return Image(os.Getenv("REDLATCH_IMAGE"))
+	return "redlatch/" + strings.Replace(string(i), "-", ":", 1)
 }
 
-// ref is the image's name in a container engine.
-func (i Image) ref() string {
-	switch i {
-	case "":
-		return Redis80.ref()
-	case Redis70, Redis80, Valkey81, Valkey9:
-		name, version, _ := strings.Cut(string(i), "-")
-		return "redlatch/" + name + ":" + version
-	}
-	return string(i)
-}
-
-// built reports whether images.sh knows how to build the image.
-func (i Image) built() bool {
-	return strings.HasPrefix(i.ref(), "redlatch/")
-}
-
-// matches reports whether a server that calls itself version ("redis 7.0.15") is
-// this image.
+// matches reports whether the image has a server with the given version, such as "redis 7.0.15".
 func (i Image) matches(version string) bool {
-	name, number, ok := strings.Cut(string(i), "-")
-	return ok && (version == name+" "+number || strings.HasPrefix(version, name+" "+number+"."))
+	return strings.HasPrefix(version+".", strings.Replace(string(i), "-", " ", 1)+".")
 }
 
-// PrepareImages builds the named images if the container engine lacks them; with
-// none named, all three. Test binaries that run at the same time wait for each
-// other. It is slow: about five seconds an image.
-func PrepareImages(ctx context.Context, which ...Image) error {
-	if len(which) == 0 {
-		which = images
+// isRedis6 reports whether a server's version or an image's tag names Redis 6.
+var isRedis6 = regexp.MustCompile(`redis[ :]6\b`).MatchString
+
+// PrepareImages builds those of the given images that the container engine lacks. The default is
+// [Redis70], [Redis80] and [Valkey81]. Images are also built on first use, but that takes several
+// seconds of some test's time.
+func PrepareImages(ctx context.Context, images ...Image) error {
+	if len(images) == 0 {
+		images = stableImages
 	}
-	for _, image := range which {
-		if err := engine.serves(ctx, request{n: 1, image: image}); err != nil {
+	for _, image := range images {
+		if _, err := chooseKind(ctx, Containers, request{count: 1, image: image}); err != nil {
 			return err
 		}
 	}
 	return nil
 }
+
+//go:embed images.sh
+var buildScript string
+
+func buildImage(ctx context.Context, image Image) error {
+	suite := debianSuites[image]
+	if suite == "" {
+		return fmt.Errorf("there is no local image %s", image)
+	}
+	server, _, _ := strings.Cut(string(image), "-")
+
+	cmd := exec.CommandContext(ctx, "sh", "-c", buildScript, "images.sh", image.tag(), suite, server)
+	if output, err := cmd.CombinedOutput(); err != nil {
+		return fmt.Errorf("there is no local image %s, and building it failed (%v):\n%s", image.tag(), err.Error(), output)
+	}
+	return nil
+}
+
+func engineCommand() string { return cmp.Or(os.Getenv("REDLATCH_ENGINE"), "docker") }

@@ -2,199 +2,155 @@ package redistest
 
 import (
 	"context"
-	"crypto/rand"
-	"encoding/hex"
 	"errors"
 	"fmt"
-	"net"
 	"slices"
-	"strings"
 	"time"
 )
 
-// A Sentinel is a primary with two replicas and the three sentinels that watch
-// them. A primary that does not answer for a second is failed over.
+// A Sentinel is a primary with two replicas, and three sentinels that monitor them. The sentinels
+// replace a primary that has not replied for a second.
 type Sentinel struct {
-	data      *Group // the first one is the primary at the start
+	data      *Group // the first server is the initial primary
 	sentinels *Group
 }
 
-// masterName is what the sentinels call the primary.
-const masterName = "redlatch"
+const primaryName = "redlatch"
 
-// OpenSentinel is [StartSentinel] outside tests. The caller closes it.
+// OpenSentinel is like [Open] for a [Sentinel] deployment that is ready to fail over.
 func OpenSentinel(ctx context.Context, cfg *Config) (*Sentinel, error) {
-	data, err := prepare(ctx, request{n: 6, topology: "sentinel"}, cfg)
+	data, err := newGroup(ctx, cfg, request{count: 6, linked: true})
 	if err != nil {
 		return nil, err
 	}
-	s := &Sentinel{data: data, sentinels: &Group{kind: data.kind, topology: "sentinels"}}
-	if err := s.start(ctx, cfg); err != nil {
+	s := &Sentinel{data: data, sentinels: &Group{config: data.config}}
+	if err := s.start(ctx); err != nil {
 		return nil, errors.Join(err, s.Close())
 	}
 	return s, nil
 }
 
-func (s *Sentinel) start(ctx context.Context, cfg *Config) error {
-	if cfg == nil {
-		cfg = &Config{}
-	}
-	announce := func(spec *spec) {
-		spec.args = append([]string{
-			"--replica-announce-ip", "127.0.0.1", "--replica-announce-port", fmt.Sprint(spec.port),
-			"--repl-diskless-sync", "yes", "--repl-diskless-sync-delay", "0",
-		}, spec.args...)
-	}
-	err := s.data.start(ctx, 1, cfg, func(_ int, spec *spec) error {
-		announce(spec)
-		return nil
-	})
-	if err != nil {
-		return err
-	}
-	primary := s.data.servers[0].spec.port
-	err = s.data.start(ctx, 2, cfg, func(_ int, spec *spec) error {
-		announce(spec)
-		spec.args = append([]string{"--replicaof", "127.0.0.1 " + fmt.Sprint(primary)}, spec.args...)
-		return nil
-	})
-	if err != nil {
-		return err
-	}
-	// The sentinels learn of the replicas from the primary, at once if they are
-	// there already and after ten seconds if not.
-	ctx, cancel := context.WithTimeout(ctx, 30*time.Second)
+func (s *Sentinel) start(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, 3*startTimeout)
 	defer cancel()
-	for _, replica := range s.data.servers[1:] {
-		err := until(ctx, func() error {
-			fields, err := info(ctx, answered, replica.Addr(), "replication")
-			if err == nil && fields["master_link_status"] != "up" {
-				err = fmt.Errorf("%s is not in sync yet", replica.Addr())
-			}
-			return err
-		})
-		if err != nil {
-			return err
-		}
-	}
-	err = s.sentinels.start(ctx, 3, &Config{Image: cfg.Image}, func(_ int, spec *spec) error {
-		spec.sentinel = sentinelConf(spec.port, primary)
-		return nil
-	})
-	if err != nil {
+
+	if err := s.data.add(ctx, 1, spec{}); err != nil {
 		return err
 	}
-	for _, sentinel := range s.sentinels.servers {
-		// Every ten seconds is what they do by themselves; that is how long an old
-		// primary that is back would stay one. And a sentinel that has stood still for
-		// two seconds would mistrust its clock and fail nothing over for thirty.
-		if _, err := call(ctx, sentinel.Addr(), "SENTINEL", "DEBUG", "INFO-PERIOD", "1000",
-			"TILT-TRIGGER", "60000", "TILT-PERIOD", "1000"); err != nil {
-			return err
+	primaryPort := s.data.servers[0].spec.port
+	if err := s.data.add(ctx, 2, spec{replicaOf: primaryPort}); err != nil {
+		return err
+	}
+
+	// Sentinels discover replicas when they start, and after that only every ten seconds.
+	for _, replica := range s.data.servers[1:] {
+		if err := poll(ctx, func() error { return checkReplicating(ctx, replica) }); err != nil {
+			return fmt.Errorf("redistest: %w", err)
 		}
-		if err := until(ctx, func() error { return watching(ctx, sentinel.Addr()) }); err != nil {
-			return fmt.Errorf("redistest: sentinel %s: %w", sentinel.Addr(), err)
+	}
+	if err := s.sentinels.add(ctx, 3, spec{sentinelOf: primaryPort}); err != nil {
+		return err
+	}
+
+	for _, sentinel := range s.sentinels.servers {
+		if err := shortenSentinelTimers(ctx, sentinel); err != nil {
+			return fmt.Errorf("redistest: %w", err)
+		}
+		if err := poll(ctx, func() error { return checkMonitoring(ctx, sentinel) }); err != nil {
+			return fmt.Errorf("redistest: %w", err)
 		}
 	}
 	return nil
 }
 
-func sentinelConf(port, primary int) string {
-	id := make([]byte, 20)
-	rand.Read(id)
-	return strings.Join([]string{
-		"bind 127.0.0.1",
-		fmt.Sprintf("port %d", port),
-		"dir .",
-		"sentinel myid " + hex.EncodeToString(id),
-		"sentinel announce-ip 127.0.0.1",
-		fmt.Sprintf("sentinel announce-port %d", port),
-		fmt.Sprintf("sentinel monitor %s 127.0.0.1 %d 2", masterName, primary),
-		"sentinel down-after-milliseconds " + masterName + " 1000",
-		"sentinel failover-timeout " + masterName + " 3000",
-		"sentinel parallel-syncs " + masterName + " 2",
-		"",
-	}, "\n")
-}
-
-// watching reports why the sentinel could not yet lead a failover.
-func watching(ctx context.Context, addr string) error {
-	reply, err := call(ctx, addr, "SENTINEL", "MASTER", masterName)
-	if err != nil {
-		return err
+func checkReplicating(ctx context.Context, replica *Server) error {
+	info, err := parseInfo(send(ctx, replica.Addr(), "INFO", "replication"))
+	if err == nil && info["master_link_status"] != "up" {
+		return fmt.Errorf("replica %s is not in sync", replica.Addr())
 	}
-	list, _ := reply.([]any)
-	state := make(map[any]any)
-	for i := 0; i+1 < len(list); i += 2 {
-		state[list[i]] = list[i+1]
-	}
-	if state["flags"] != "master" || state["num-slaves"] != "2" || state["num-other-sentinels"] != "2" {
-		return fmt.Errorf("flags %v, %v of 2 replicas, %v of 2 other sentinels",
-			state["flags"], state["num-slaves"], state["num-other-sentinels"])
-	}
-	_, err = call(ctx, addr, "SENTINEL", "CKQUORUM", masterName)
 	return err
 }
 
-// Kind says where the servers come from.
-func (s *Sentinel) Kind() Kind { return s.data.kind }
-
-// Name is the name under which the sentinels know the primary.
-func (s *Sentinel) Name() string { return masterName }
-
-// Addrs returns the addresses of the three sentinels.
-func (s *Sentinel) Addrs() []string { return s.sentinels.Addrs() }
-
-// Sentinels returns the three sentinels. The caller must not change the slice.
-func (s *Sentinel) Sentinels() []*Server { return s.sentinels.servers }
-
-// Servers returns the three data servers, the first primary first, whatever their
-// role is by now. The caller must not change the slice.
-func (s *Sentinel) Servers() []*Server { return s.data.servers }
-
-// Primary returns the server that all sentinels that answer take for the
-// primary, and that takes itself for it; an error if there is none at the moment.
-func (s *Sentinel) Primary(ctx context.Context) (*Server, error) {
-	return s.primary(ctx, answered)
+// shortenSentinelTimers makes a sentinel notice changed roles within a second instead of ten. It also
+// disables TILT mode, which suspends failovers for 30 s after the machine has stalled for 2 s.
+func shortenSentinelTimers(ctx context.Context, sentinel *Server) error {
+	if isRedis6(sentinel.version) {
+		return nil // it lacks this command
+	}
+	_, err := send(ctx, sentinel.Addr(),
+		"SENTINEL", "DEBUG", "INFO-PERIOD", "1000", "TILT-TRIGGER", "60000", "TILT-PERIOD", "1000")
+	return err
 }
 
-// primary is Primary with a limit for each answer.
-func (s *Sentinel) primary(ctx context.Context, limit time.Duration) (*Server, error) {
-	var found string
+// checkMonitoring returns an error until sentinel could lead a failover.
+func checkMonitoring(ctx context.Context, sentinel *Server) error {
+	reply, err := send(ctx, sentinel.Addr(), "SENTINEL", "MASTER", primaryName)
+	if err != nil {
+		return err
+	}
+	fields, _ := reply.([]any)
+	state := make(map[any]any)
+	for pair := range slices.Chunk(fields, 2) {
+		state[pair[0]] = pair[1]
+	}
+	if state["flags"] != "master" || state["num-slaves"] != "2" || state["num-other-sentinels"] != "2" {
+		return fmt.Errorf("sentinel %s is not ready: %v", sentinel.Addr(), state)
+	}
+	_, err = send(ctx, sentinel.Addr(), "SENTINEL", "CKQUORUM", primaryName)
+	return err
+}
+
+// Kind returns where the servers come from.
+func (s *Sentinel) Kind() Kind { return s.data.Kind() }
+
+// Name returns the name by which the sentinels know the primary.
+func (s *Sentinel) Name() string { return primaryName }
+
+// Addrs returns the addresses of the sentinels.
+func (s *Sentinel) Addrs() []string { return s.sentinels.Addrs() }
+
+// Sentinels returns the sentinels. The caller must not modify the slice.
+func (s *Sentinel) Sentinels() []*Server { return s.sentinels.servers }
+
+// Servers returns the initial primary followed by its replicas, whatever their current roles. The
+// caller must not modify the slice.
+func (s *Sentinel) Servers() []*Server { return s.data.servers }
+
+// Primary returns the current primary. It fails unless all reachable sentinels name the same server,
+// and that server agrees.
+func (s *Sentinel) Primary(ctx context.Context) (*Server, error) {
+	var addr string
 	for _, sentinel := range s.sentinels.servers {
-		reply, err := callWithin(ctx, limit, sentinel.Addr(), "SENTINEL", "GET-MASTER-ADDR-BY-NAME", masterName)
-		if err != nil {
+		reply, _ := sendProbe(ctx, sentinel.Addr(), "SENTINEL", "GET-MASTER-ADDR-BY-NAME", primaryName)
+		hostAndPort, _ := reply.([]any)
+		if len(hostAndPort) != 2 {
 			continue
 		}
-		pair, _ := reply.([]any)
-		if len(pair) != 2 {
-			return nil, fmt.Errorf("redistest: sentinel %s knows no primary", sentinel.Addr())
+		named := fmt.Sprintf("%s:%s", hostAndPort...)
+		if addr != "" && addr != named {
+			return nil, fmt.Errorf("redistest: the sentinels name both %s and %s as the primary", addr, named)
 		}
-		addr := net.JoinHostPort(fmt.Sprint(pair[0]), fmt.Sprint(pair[1]))
-		if found != "" && found != addr {
-			return nil, fmt.Errorf("redistest: the sentinels disagree: %s, %s", found, addr)
-		}
-		found = addr
+		addr = named
 	}
-	i := slices.IndexFunc(s.data.servers, func(d *Server) bool { return d.Addr() == found })
+
+	i := slices.Index(s.data.Addrs(), addr)
 	if i < 0 {
-		return nil, fmt.Errorf("redistest: no sentinel knows a primary of ours: %q", found)
+		return nil, errors.New("redistest: no sentinel names a primary")
 	}
-	fields, err := info(ctx, limit, found, "replication")
-	if err == nil && fields["role"] != "master" {
-		err = fmt.Errorf("redistest: %s is not a primary but a %s", found, fields["role"])
-	}
+	info, err := parseInfo(sendProbe(ctx, addr, "INFO", "replication"))
 	if err != nil {
-		return nil, err
+		return nil, fmt.Errorf("redistest: %w", err)
+	}
+	if info["role"] != "master" {
+		return nil, fmt.Errorf("redistest: %s has not become the primary yet", addr)
 	}
 	return s.data.servers[i], nil
 }
 
-// Failover kills the primary and returns the new one once the failover is over:
-// all sentinels name it and it takes writes. It takes two to ten seconds. The old
-// primary stays down; after its Restart the sentinels make it a replica.
+// Failover kills the primary and waits for its successor, which takes a few seconds. If the old
+// primary is restarted, the sentinels make it a replica.
 func (s *Sentinel) Failover(ctx context.Context) (*Server, error) {
-	old, err := s.Primary(ctx)
+	old, err := s.Await(ctx, nil)
 	if err != nil {
 		return nil, err
 	}
@@ -204,17 +160,17 @@ func (s *Sentinel) Failover(ctx context.Context) (*Server, error) {
 	return s.Await(ctx, old)
 }
 
-// Await waits, for 60 s at most, until another server than old is the primary.
+// Await waits up to a minute for a server other than old to be the primary, and returns it.
 func (s *Sentinel) Await(ctx context.Context, old *Server) (*Server, error) {
 	ctx, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
+
 	var primary *Server
-	err := until(ctx, func() error {
-		now, err := s.primary(ctx, retried)
-		if err == nil && now == old {
-			err = fmt.Errorf("redistest: %s is still the primary", old.Addr())
+	err := poll(ctx, func() (err error) {
+		primary, err = s.Primary(ctx)
+		if err == nil && primary == old {
+			return fmt.Errorf("redistest: %s is still the primary", old.Addr())
 		}
-		primary = now
 		return err
 	})
 	if err != nil {
@@ -223,7 +179,5 @@ func (s *Sentinel) Await(ctx context.Context, old *Server) (*Server, error) {
 	return primary, nil
 }
 
-// Close ends all servers and removes their data. It may be called again.
-func (s *Sentinel) Close() error {
-	return errors.Join(s.sentinels.Close(), s.data.Close())
-}
+// Close stops all the servers and removes their data. Further calls do nothing.
+func (s *Sentinel) Close() error { return errors.Join(s.sentinels.Close(), s.data.Close()) }

@@ -1,0 +1,64 @@
+package redistest
+
+import (
+	"context"
+	"fmt"
+	"net"
+	"os"
+	"testing"
+	"time"
+
+	"github.com/redlatch/redlatch/internal/leaktest"
+)
+
+func TestMain(m *testing.M) { os.Exit(leaktest.Check(m.Run())) }
+
+var (
+	realKinds    = []Kind{Containers, Process}
+	managedKinds = []Kind{Containers, Process, Embedded}
+)
+
+// forEachKind runs test on each of the kinds that this machine has.
+func forEachKind(t *testing.T, kinds []Kind, test func(t *testing.T, kind Kind)) {
+	t.Parallel()
+	for _, kind := range kinds {
+		t.Run(string(kind), func(t *testing.T) {
+			t.Parallel()
+			needKind(t, kind)
+			test(t, kind)
+		})
+	}
+}
+
+func needKind(t *testing.T, kind Kind) {
+	t.Helper()
+	if _, err := chooseKind(t.Context(), kind, request{count: 1}); err != nil {
+		Skipf(t, "%v", err)
+	}
+}
+
+func wantReply(t *testing.T, s *Server, want any, command ...string) {
+	t.Helper()
+	if got, err := send(t.Context(), s.Addr(), command...); err != nil || got != want {
+		t.Errorf("%v = %v, %v; want %v", command, got, err, want)
+	}
+}
+
+// checkRefused returns an error if addr accepts connections.
+func checkRefused(addr string) error {
+	conn, err := net.Dial("tcp", addr)
+	if err != nil {
+		return nil
+	}
+	defer conn.Close()
+	return fmt.Errorf("%s accepts connections", addr)
+}
+
+func eventually(t *testing.T, try func() error) {
+	t.Helper()
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	if err := poll(ctx, try); err != nil {
+		t.Fatal(err)
+	}
+}

@@ -1,0 +1,26 @@
+package redistest
+
+import "fmt"
+
+// clusterBusOffset is the distance from a Cluster node's port to the port on which it talks to its
+// peers. Redis 6 cannot be configured otherwise.
+const clusterBusOffset = 10000
+
+// reservePort returns a free loopback port. If withClusterBus is true, its bus port is free too.
+func reservePort(withClusterBus bool) (port int, release func(), err error) {
+	if !withClusterBus {
+		return reserve(0)
+	}
+	for range 100 {
+		busPort, releaseBus, busErr := reserve(0)
+		if busErr != nil {
+			return 0, nil, busErr
+		}
+		var releaseMain func()
+		if port, releaseMain, err = reserve(busPort - clusterBusOffset); err == nil {
+			return port, func() { releaseMain(); releaseBus() }, nil
+		}
+		releaseBus()
+	}
+	return 0, nil, fmt.Errorf("no free pair of ports for a Cluster node: %w", err)
+}
