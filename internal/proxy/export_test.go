@@ -2,8 +2,13 @@ package proxy
 
 import "net"
 
-// Dialling lets f be called before each connection to the server is made.
-func (p *Proxy) Dialling(f func()) {
+// BeforeDial makes the proxy call f before it connects to the server.
+func (p *Proxy) BeforeDial(f func()) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
 	dial := p.dial
-	p.dial = func() (net.Conn, error) { f(); return dial() }
+	p.dial = func() (net.Conn, error) {
+		f()
+		return dial()
+	}
 }

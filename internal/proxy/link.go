@@ -11,90 +11,103 @@ import (
 )
 
 const (
-	pieceSize   = 64 << 10
-	dialTimeout = 5 * time.Second
+	readSize        = 64 << 10
+	maxQueuedChunks = 1024 // per connection and direction
+	dialTimeout     = 5 * time.Second
+	normalBacklog   = 128
 )
 
 // A link is one forwarded connection.
 type link struct {
-	p              *Proxy
+	proxy          *Proxy
 	client, server net.Conn
-	done           chan struct{} // closed when the link has ended
-	once           sync.Once
-	swallow        atomic.Bool // drop the next reply
-	forgotten      atomic.Bool // nothing goes on any more
+	done           chan struct{} // closed when both connections are
+	closeOnce      sync.Once
+	dropNextReply  atomic.Bool
+	forgotten      atomic.Bool
+
+	// These fields are guarded by proxy.mu.
+	recording Recording
+	tail      []byte // the end of the previous request, because a mark may span two reads
 }
 
-// A piece is bytes on their way, and when they may go on.
-type piece struct {
+// A chunk is the result of one read, waiting to be forwarded.
+type chunk struct {
 	data []byte
-	due  time.Time
+	due  time.Time // zero unless it is delayed
 }
 
-func (p *Proxy) accept() {
+func (p *Proxy) acceptLoop() {
 	for {
 		client, err := p.listener.Accept()
 		if err != nil {
 			return
 		}
-		spawn(&p.wg, func() { p.forward(client) })
+		spawn(&p.goroutines, func() { p.serve(client) })
+
 		p.mu.Lock()
-		back := p.back
+		vanished := p.vanished
 		p.mu.Unlock()
-		if back != nil {
-			<-back
+		if vanished != nil {
+			<-vanished
 		}
 	}
 }
 
-func (p *Proxy) forward(client net.Conn) {
+func (p *Proxy) serve(client net.Conn) {
 	l := p.connect(client)
 	if l == nil {
 		return
 	}
-	var pumps sync.WaitGroup
-	spawn(&pumps, func() { l.pump(Requests, client, l.server) })
-	spawn(&pumps, func() { l.pump(Replies, l.server, client) })
-	pumps.Wait()
-	l.end()
-	p.set(func() { delete(p.links, l) })
+
+	var directions sync.WaitGroup
+	spawn(&directions, func() { l.forward(Requests, l.client, l.server) })
+	spawn(&directions, func() { l.forward(Replies, l.server, l.client) })
+	directions.Wait()
+
+	l.close()
+	p.update(func() { delete(p.links, l) })
 }
 
-// connect returns the link of a new connection, or resets it and returns nil. Refuse may
-// have been called while the server was dialled.
-func (p *Proxy) connect(client net.Conn) *link {
+// connect links a new client to the server. If it cannot, it closes the client and returns nil.
+func (p *Proxy) connect(client net.Conn) (l *link) {
 	var server net.Conn
-	if !p.refuses() {
+	if !p.isRefusing() {
 		server, _ = p.dial()
 	}
-	l := &link{p: p, client: client, server: server, done: make(chan struct{})}
-	p.set(func() {
+
+	p.update(func() {
 		switch {
-		case server == nil || p.refuse:
-			client.(*net.TCPConn).SetLinger(0)
+		case server == nil || p.refuse: // Refuse may have been called during the dial
+			_ = client.(*net.TCPConn).SetLinger(0) // makes Close send a reset
 			p.stats.Refused++
 		case !p.closed:
-			p.stats.Accepted++
+			l = &link{proxy: p, client: client, server: server, done: make(chan struct{})}
 			p.links[l] = struct{}{}
-			return
+			p.stats.Accepted++
+			if p.record {
+				p.recordings = append(p.recordings, &l.recording)
+			}
 		}
+	})
+
+	if l == nil {
 		client.Close()
 		if server != nil {
 			server.Close()
 		}
-		l = nil
-	})
+	}
 	return l
 }
 
-func (p *Proxy) refuses() bool {
+func (p *Proxy) isRefusing() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.refuse
 }
 
-func (l *link) end() {
-	l.once.Do(func() {
+func (l *link) close() {
+	l.closeOnce.Do(func() {
 		close(l.done)
 		l.client.Close()
 		l.server.Close()
@@ -102,163 +115,169 @@ func (l *link) end() {
 }
 
 func (l *link) cut() {
-	l.p.set(func() { l.p.stats.Cut++ })
-	l.end()
+	l.proxy.update(func() { l.proxy.stats.Cut++ })
+	l.close()
 }
 
-// pump forwards one direction until either side ends it. Reading is apart from
-// writing, so that a stall or a delay does not hide from the counters what came.
-func (l *link) pump(d Direction, src, dst net.Conn) {
-	queue := make(chan piece, 1024)
+// forward copies one direction until either side closes it. It reads and writes in separate goroutines, so
+// that stalled and delayed traffic is still counted.
+func (l *link) forward(d Direction, src, dst net.Conn) {
+	queue := make(chan chunk, maxQueuedChunks)
 	var writer sync.WaitGroup
-	spawn(&writer, func() { l.write(d, dst, queue) })
-	defer writer.Wait()
-	defer close(queue)
-	var tail []byte // the end of the piece before, since a mark may be split
-	buffer := make([]byte, pieceSize)
+	spawn(&writer, func() { l.writeLoop(d, dst, queue) })
+
+	l.readLoop(d, src, queue)
+	if d == Requests {
+		l.proxy.update(func() { l.recording.Closed = true })
+	}
+	close(queue)
+	writer.Wait()
+}
+
+func (l *link) readLoop(d Direction, src net.Conn, queue chan<- chunk) {
+	inspect := l.inspectRequest
+	if d == Replies {
+		inspect = l.inspectReply
+	}
+
+	buffer := make([]byte, readSize)
 	for {
 		n, err := src.Read(buffer)
-		if n > 0 {
-			next := piece{data: bytes.Clone(buffer[:n])}
-			if d == Requests {
-				var ends bool
-				if tail, ends = l.requested(tail, next.data); ends {
-					l.cut()
-					return
-				}
-			} else if next.due = l.replied(n); l.swallow.Load() {
-				l.p.set(func() { l.p.stats.Dropped++ })
-				l.cut()
-				return
-			}
-			select {
-			case queue <- next:
-			case <-l.done:
-				return
-			}
-		}
 		if err != nil {
 			if !errors.Is(err, io.EOF) {
-				l.end()
+				l.close()
 			}
+			return
+		}
+
+		next := chunk{data: bytes.Clone(buffer[:n])}
+		if !inspect(&next) {
+			l.cut()
+			return
+		}
+		select {
+		case queue <- next:
+		case <-l.done:
 			return
 		}
 	}
 }
 
-// requested accounts for a piece from the client and makes the faults that are
-// about requests. It returns what the next piece's mark may begin with, and whether the
-// connection ends here.
-func (l *link) requested(tail, data []byte) (rest []byte, ends bool) {
-	p := l.p
-	duplicate := false
-	p.set(func() {
+// inspectRequest counts a request and applies the faults for marked ones. It returns false if the connection
+// must be cut.
+func (l *link) inspectRequest(request *chunk) bool {
+	p := l.proxy
+	var duplicate, cut bool
+	p.update(func() {
 		p.stats.Requests++
-		p.stats.RequestBytes += int64(len(data))
-		seen := append(tail, data...)
-		if bytes.Contains(seen, p.mark) {
-			p.stats.Marked++
-			duplicate, ends = p.duplicate, p.ends
-			if p.drop {
-				p.drop = false
-				l.swallow.Store(true)
-			}
-			seen = nil
+		p.stats.RequestBytes += int64(len(request.data))
+		if p.record {
+			l.recording.Sent = append(l.recording.Sent, request.data...)
 		}
-		tail = bytes.Clone(seen[max(0, min(len(seen), len(seen)-len(p.mark)+1)):])
+
+		window := append(l.tail, request.data...)
+		if !bytes.Contains(window, p.mark) {
+			l.tail = bytes.Clone(window[max(0, len(window)-len(p.mark)+1):])
+			return
+		}
+
+		l.tail = nil
+		p.stats.Marked++
+		duplicate, cut = p.duplicate, p.endAtMark
+		if p.dropNextReply {
+			p.dropNextReply = false
+			l.dropNextReply.Store(true)
+		}
 	})
-	if duplicate && p.deliver(data) {
-		p.set(func() { p.stats.Duplicated++ })
+
+	if duplicate && p.sendCopy(request.data) {
+		p.update(func() { p.stats.Duplicated++ })
 	}
-	return tail, ends
+	return !cut
 }
 
-// replied accounts for a piece from the server and returns when it is due.
-func (l *link) replied(n int) time.Time {
-	p := l.p
-	var due time.Time
-	p.set(func() {
+// inspectReply counts a reply and sets when it is due. It returns false if the connection must be cut.
+func (l *link) inspectReply(reply *chunk) bool {
+	p := l.proxy
+	drop := l.dropNextReply.Load()
+	p.update(func() {
 		p.stats.Replies++
-		p.stats.ReplyBytes += int64(n)
+		p.stats.ReplyBytes += int64(len(reply.data))
+		if drop {
+			p.stats.Dropped++
+		}
 		if p.delay > 0 {
-			due = time.Now().Add(p.delay)
+			reply.due = time.Now().Add(p.delay)
 		}
 	})
-	return due
+	return !drop
 }
 
-// deliver sends data on a connection of its own and reports whether the server
-// answered with anything but an error.
-func (p *Proxy) deliver(data []byte) bool {
+// sendCopy sends a request on a new connection, and reports whether the server replied without an error.
+func (p *Proxy) sendCopy(request []byte) bool {
 	server, err := p.dial()
 	if err != nil {
 		return false
 	}
 	defer server.Close()
-	server.SetDeadline(time.Now().Add(dialTimeout))
-	if _, err := server.Write(data); err != nil {
+
+	_ = server.SetDeadline(time.Now().Add(dialTimeout))
+	if _, err := server.Write(request); err != nil {
 		return false
 	}
-	var first [1]byte
-	n, _ := server.Read(first[:])
-	return n == 1 && first[0] != '-'
+	var kind [1]byte
+	_, err = server.Read(kind[:])
+	return err == nil && kind[0] != '-'
 }
 
-// write sends on what pump has read, when it is due and not stalled. A side that
-// has ended its half of the connection is passed on as that, after the rest.
-func (l *link) write(d Direction, dst net.Conn, queue <-chan piece) {
+// writeLoop forwards the queued chunks. If the sender has closed its half of the connection, that follows
+// the last of them.
+func (l *link) writeLoop(d Direction, dst net.Conn, queue <-chan chunk) {
 	for next := range queue {
-		if wait := time.Until(next.due); !next.due.IsZero() && wait > 0 {
+		if !next.due.IsZero() {
 			select {
-			case <-time.After(wait):
+			case <-time.After(time.Until(next.due)):
 			case <-l.done:
 				return
 			}
 		}
-		if !l.pass(d) {
+		if !l.waitUntilFlowing(d) {
 			return
 		}
 		if _, err := dst.Write(next.data); err != nil {
-			l.end()
+			l.close()
 			return
 		}
 	}
-	if l.pass(d) {
-		dst.(*net.TCPConn).CloseWrite()
+
+	if l.waitUntilFlowing(d) {
+		_ = dst.(*net.TCPConn).CloseWrite()
 	}
 }
 
-// pass returns true when direction d is not stalled, and false when the link has
-// ended.
-func (l *link) pass(d Direction) bool {
+// waitUntilFlowing waits until direction d may carry traffic. It returns false if the link is closed first.
+func (l *link) waitUntilFlowing(d Direction) bool {
 	for {
 		if l.forgotten.Load() {
 			<-l.done
 		}
-		l.p.mu.Lock()
-		gate := l.p.stalled[d]
-		l.p.mu.Unlock()
+		l.proxy.mu.Lock()
+		resumed := l.proxy.stalled[d]
+		l.proxy.mu.Unlock()
+
 		select {
 		case <-l.done:
 			return false
 		default:
 		}
-		if gate == nil {
+		if resumed == nil {
 			return true
 		}
+
 		select {
-		case <-gate:
+		case <-resumed:
 		case <-l.done:
 			return false
 		}
 	}
-}
-
-// spawn is wg.Go, which Go 1.23 lacks.
-func spawn(wg *sync.WaitGroup, f func()) {
-	wg.Add(1)
-	go func() {
-		defer wg.Done()
-		f()
-	}()
 }

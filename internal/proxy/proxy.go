@@ -1,17 +1,17 @@
-// Package proxy is a TCP proxy that makes network faults between a Redis client
-// and a server, for tests. It runs in the test's process and listens on loopback.
+// Package proxy is an in-process TCP proxy that injects network faults between a Redis client and a
+// server. It listens on loopback.
 //
-// It knows nothing of the protocol. What it calls a request is one piece of bytes
-// read from a client, a reply one piece read from the server: with calls that
-// fit into a piece (64 KiB) and are made one at a time on a connection, these are
-// the client's calls. A mark tells the calls of a test from what else a client
-// sends on its own, such as handshakes and pings.
+// The proxy does not parse the protocol. A request is the result of one read from a client, and a reply is
+// the result of one read from the server. These correspond to the client's calls as long as each call is
+// smaller than 64 KiB and a connection has one in flight at a time. [Proxy.Mark] separates a test's calls
+// from the client's own handshakes and pings.
 //
-// A test that claims a fault asserts with [Proxy.Stats] that it happened, and
-// waits with [Proxy.Await] rather than by sleeping.
+// A test should wait for its fault with [Proxy.Await] instead of sleeping, and confirm with [Proxy.Stats]
+// that the fault happened.
 package proxy
 
 import (
+	"bytes"
 	"context"
 	"fmt"
 	"net"
@@ -19,71 +19,80 @@ import (
 	"time"
 )
 
-// A Direction of the traffic through a proxy.
+// A Direction is a direction of the traffic through a proxy.
 type Direction int
 
-// The directions; Both is the two together.
+// The directions.
 const (
 	Requests Direction = 1 << iota // from clients to the server
 	Replies                        // from the server to clients
 	Both     = Requests | Replies
 )
 
-// Stats counts what a proxy has seen and done since it started.
+// Stats counts what a proxy has done since it started.
 type Stats struct {
-	Accepted     int   // connections forwarded to the server
-	Refused      int   // connections reset because of Refuse, or since the server could not be reached
-	Open         int   // connections forwarded now
-	Cut          int   // connections ended by Cut, DropReply or EndAt
-	Requests     int   // pieces read from clients
-	Replies      int   // pieces read from the server
-	Marked       int   // requests that hold the mark; all of them when the mark is empty
-	Dropped      int   // replies swallowed because of DropReply
-	Duplicated   int   // requests delivered twice whose first delivery the server did not answer with an error
+	Accepted     int   // connections that were forwarded to the server
+	Refused      int   // connections that were reset, because of Refuse or an unreachable server
+	Open         int   // connections that are open now
+	Cut          int   // connections that were closed by Cut, DropReply or EndAt
+	Requests     int   // reads from clients
+	Replies      int   // reads from the server
+	Marked       int   // requests that contained the mark
+	Dropped      int   // replies that were discarded because of DropReply
+	Duplicated   int   // requests that were delivered twice, unless the server rejected the first copy
 	RequestBytes int64 // bytes read from clients
 	ReplyBytes   int64 // bytes read from the server
 }
 
-// A Proxy forwards connections on a loopback port of its own to one server. Its
-// methods may be called at any time and concurrently; each acts on existing and
-// on new connections alike, where it does not say otherwise.
-type Proxy struct {
-	dial     func() (net.Conn, error) // to the server
-	listener net.Listener
-	wg       sync.WaitGroup
-
-	mu        sync.Mutex
-	links     map[*link]struct{}
-	stats     Stats
-	changed   chan struct{} // closed and replaced whenever stats change
-	mark      []byte
-	delay     time.Duration
-	closed    bool
-	refuse    bool
-	drop      bool
-	duplicate bool
-	ends      bool
-	target    string
-	stalled   map[Direction]chan struct{} // closed on Resume
-	back      chan struct{}               // closed when Vanish ends; nil: the proxy takes connections
-	fillers   []net.Conn                  // of Vanish
+// A Recording is what a client has done on one connection.
+type Recording struct {
+	Sent   []byte // everything that the client has sent, whether or not it reached the server
+	Closed bool   // the connection has been closed, by the client or by the proxy
 }
 
-// Start returns a running proxy to the server at target, host:port. Close ends it.
+// A Proxy forwards connections to one server. It is safe for concurrent use. Faults apply to both existing
+// and new connections, unless a method says otherwise.
+type Proxy struct {
+	dial       func() (net.Conn, error) // connects to the server
+	listener   net.Listener
+	goroutines sync.WaitGroup
+
+	mu         sync.Mutex
+	target     string
+	links      map[*link]struct{}
+	stats      Stats
+	changed    chan struct{} // closed and replaced by every update
+	record     bool
+	recordings []*Recording
+	closed     bool
+
+	// The current faults, also guarded by mu.
+	mark          []byte
+	delay         time.Duration
+	refuse        bool
+	dropNextReply bool
+	duplicate     bool
+	endAtMark     bool
+	stalled       map[Direction]chan struct{} // closed by Resume
+	vanished      chan struct{}               // closed when Vanish ends; nil unless it is in effect
+	fillers       []net.Conn                  // keep the listener's backlog full during Vanish
+}
+
+// Start returns a running proxy to the server at target, a host and port. The caller must close it.
 func Start(target string) (*Proxy, error) {
-	l, err := net.Listen("tcp4", "127.0.0.1:0")
+	listener, err := net.Listen("tcp4", "127.0.0.1:0")
 	if err != nil {
 		return nil, fmt.Errorf("proxy: %w", err)
 	}
 	p := &Proxy{
-		listener: l,
+		listener: listener,
 		target:   target,
 		links:    make(map[*link]struct{}),
 		changed:  make(chan struct{}),
 		stalled:  make(map[Direction]chan struct{}),
 	}
 	p.dial = p.dialTarget
-	spawn(&p.wg, p.accept)
+	spawn(&p.goroutines, p.acceptLoop)
 	return p, nil
 }
 
@@ -94,124 +103,140 @@ func (p *Proxy) dialTarget() (net.Conn, error) {
 	return net.DialTimeout("tcp", target, dialTimeout)
 }
 
-// Addr is where the proxy listens, 127.0.0.1:port.
+// Addr returns the address that the proxy listens on.
 func (p *Proxy) Addr() string { return p.listener.Addr().String() }
 
-// Mark says which requests DropReply and Duplicate are about, and which
-// Stats.Marked counts: requests with mark in them, such as the prefix of a test's keys.
-// Default: empty, every request.
-func (p *Proxy) Mark(mark string) {
-	p.set(func() { p.mark = []byte(mark) })
-}
+// Mark limits DropReply, Duplicate, EndAt and Stats.Marked to requests that contain mark, such as the prefix
+// of a test's keys. The default is empty, which matches every request.
+func (p *Proxy) Mark(mark string) { p.update(func() { p.mark = []byte(mark) }) }
 
-// Cut ends every connection, with what is stalled or delayed on it, and reports
-// how many there were. New connections are forwarded as before.
+// Cut closes every connection, discarding any stalled or delayed data, and returns how many there were. New
+// connections work as before.
 func (p *Proxy) Cut() int {
 	p.mu.Lock()
 	links := p.links
 	p.links = make(map[*link]struct{})
 	p.mu.Unlock()
+
 	for l := range links {
 		l.cut()
 	}
 	return len(links)
 }
 
-// Forget makes every connection silent for ever, as a gateway does that has forgotten it: what
-// comes on it goes nowhere, and neither side is told. It reports how many there were. New
-// connections are forwarded as before.
-func (p *Proxy) Forget() int {
+// Forget drops every connection without notifying either side, as a NAT gateway does, and returns how many
+// there were. Nothing is forwarded on them again. New connections work as before.
+func (p *Proxy) Forget() int { return p.ForgetMatching("") }
+
+// ForgetMatching is like Forget for the connections whose recording contains text. See [Proxy.Record].
+func (p *Proxy) ForgetMatching(text string) (forgotten int) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for l := range p.links {
-		l.forgotten.Store(true)
+		if bytes.Contains(l.recording.Sent, []byte(text)) {
+			l.forgotten.Store(true)
+			forgotten++
+		}
 	}
-	return len(p.links)
+	return forgotten
 }
 
-// Refuse resets new connections as soon as they come, until Accept. The port stays
-// the proxy's own. Existing connections go on.
-func (p *Proxy) Refuse() { p.set(func() { p.refuse = true }) }
+// Refuse resets new connections until Accept is called. Existing connections keep working.
+func (p *Proxy) Refuse() { p.update(func() { p.refuse = true }) }
 
 // Accept ends Refuse.
-func (p *Proxy) Accept() { p.set(func() { p.refuse = false }) }
+func (p *Proxy) Accept() { p.update(func() { p.refuse = false }) }
 
-// Redirect forwards new connections to the server at target. Existing ones stay with
-// theirs, as they do behind an address that moves to another machine.
-func (p *Proxy) Redirect(target string) { p.set(func() { p.target = target }) }
+// Redirect forwards new connections to the server at target. Existing connections stay with the old server,
+// as they do when a DNS name moves.
+func (p *Proxy) Redirect(target string) { p.update(func() { p.target = target }) }
 
-// EndAt, while on, ends a connection at its next marked request, which does not reach the
-// server.
-func (p *Proxy) EndAt(on bool) { p.set(func() { p.ends = on }) }
+// EndAt, while it is on, closes each connection at its next marked request, which is not forwarded.
+func (p *Proxy) EndAt(on bool) { p.update(func() { p.endAtMark = on }) }
 
-// Stall holds back what comes in direction d, without loss, until Resume. The
-// proxy goes on reading and counting, so that a stalled request is seen in Stats.
+// Stall holds back the traffic in direction d until Resume is called. The proxy keeps reading, so stalled
+// traffic appears in Stats.
 func (p *Proxy) Stall(d Direction) {
-	p.set(func() {
-		for _, one := range []Direction{Requests, Replies} {
-			if d&one != 0 && p.stalled[one] == nil {
-				p.stalled[one] = make(chan struct{})
+	p.update(func() {
+		for _, direction := range []Direction{Requests, Replies} {
+			if d&direction != 0 && p.stalled[direction] == nil {
+				p.stalled[direction] = make(chan struct{})
 			}
 		}
 	})
 }
 
-// Mend ends every fault that lasts.
-func (p *Proxy) Mend() {
-	p.Resume()
-	p.appear()
-	p.set(func() { p.refuse, p.drop, p.duplicate, p.ends, p.delay = false, false, false, false, 0 })
-}
-
-// appear ends Vanish.
-func (p *Proxy) appear() {
-	p.mu.Lock()
-	back, fillers := p.back, p.fillers
-	p.back, p.fillers = nil, nil
-	p.mu.Unlock()
-	if back == nil {
-		return
-	}
-	for _, c := range fillers {
-		c.Close()
-	}
-	_ = p.backlog(128)
-	close(back)
-}
-
-// Resume ends Stall, in both directions, and forwards what was held back.
+// Resume ends Stall in both directions, and forwards what was held back.
 func (p *Proxy) Resume() {
-	p.set(func() {
-		for one, gate := range p.stalled {
-			close(gate)
-			delete(p.stalled, one)
+	p.update(func() {
+		for _, resumed := range p.stalled {
+			close(resumed)
 		}
+		clear(p.stalled)
 	})
 }
 
-// Delay adds d to the time that each reply takes from now on. Replies on one
-// connection are delayed side by side: it is latency, not a limit of bandwidth.
-func (p *Proxy) Delay(d time.Duration) { p.set(func() { p.delay = d }) }
+// Delay adds a latency of d to every reply from now on. It does not limit the bandwidth.
+func (p *Proxy) Delay(d time.Duration) { p.update(func() { p.delay = d }) }
 
-// DropReply forwards the next marked request, swallows what the server sends
-// next on that connection, and cuts the connection. It acts once.
-func (p *Proxy) DropReply() { p.set(func() { p.drop = true }) }
+// DropReply forwards the next marked request, discards the server's reply and closes the connection.
+func (p *Proxy) DropReply() { p.update(func() { p.dropNextReply = true }) }
 
-// Duplicate, while on, delivers each marked request twice, as a client does that
-// sends again what broke: first on a connection of its own, whose reply is thrown
-// away, and when that has come, on the client's.
-func (p *Proxy) Duplicate(on bool) { p.set(func() { p.duplicate = on }) }
+// Duplicate, while it is on, delivers each marked request twice, as a client's retry can. The first copy
+// uses a separate connection, and the second is forwarded once the server has replied to the first.
+func (p *Proxy) Duplicate(on bool) { p.update(func() { p.duplicate = on }) }
+
+// Mend ends all faults. Connections that were cut or forgotten stay so.
+func (p *Proxy) Mend() {
+	p.Resume()
+	p.endVanish()
+	p.update(func() {
+		p.refuse, p.dropNextReply, p.duplicate, p.endAtMark = false, false, false, false
+		p.delay = 0
+	})
+}
+
+func (p *Proxy) endVanish() {
+	p.mu.Lock()
+	vanished, fillers := p.vanished, p.fillers
+	p.vanished, p.fillers = nil, nil
+	p.mu.Unlock()
+	if vanished == nil {
+		return
+	}
+
+	for _, filler := range fillers {
+		filler.Close()
+	}
+	_ = p.setBacklog(normalBacklog) // it worked for Vanish
+	close(vanished)
+}
+
+// Record makes the proxy keep what clients send, for Recordings and ForgetMatching. Call it before the first
+// client connects.
+func (p *Proxy) Record() { p.update(func() { p.record = true }) }
+
+// Recordings returns a recording of each connection, in the order in which they were accepted.
+func (p *Proxy) Recordings() []Recording {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	recordings := make([]Recording, len(p.recordings))
+	for i, r := range p.recordings {
+		recordings[i] = *r // Sent is only appended to, so it can be shared
+	}
+	return recordings
+}
 
 // Stats returns the counters.
 func (p *Proxy) Stats() Stats {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	s := p.stats
-	s.Open = len(p.links)
-	return s
+	stats := p.stats
+	stats.Open = len(p.links)
+	return stats
 }
 
-// Await returns nil as soon as the counters satisfy ok, or ctx's error.
+// Await waits until the counters satisfy ok. It returns an error if ctx ends first.
 func (p *Proxy) Await(ctx context.Context, ok func(Stats) bool) error {
 	for {
 		p.mu.Lock()
@@ -220,6 +245,7 @@ func (p *Proxy) Await(ctx context.Context, ok func(Stats) bool) error {
 		if ok(p.Stats()) {
 			return nil
 		}
+
 		select {
 		case <-changed:
 		case <-ctx.Done():
@@ -228,21 +254,30 @@ func (p *Proxy) Await(ctx context.Context, ok func(Stats) bool) error {
 	}
 }
 
-// Close ends the listener and every connection and returns when no goroutine of
-// the proxy is left. Closing twice does nothing.
+// Close closes the listener and all connections, and waits for the proxy's goroutines. Calling it again does
+// nothing.
 func (p *Proxy) Close() {
-	p.set(func() { p.closed = true })
-	p.appear()
+	p.update(func() { p.closed = true })
+	p.endVanish()
 	p.listener.Close()
 	p.Cut()
-	p.wg.Wait()
+	p.goroutines.Wait()
 }
 
-// set changes settings or counters and tells those in Await.
-func (p *Proxy) set(change func()) {
+// update calls change with the mutex held, and wakes the callers of Await.
+func (p *Proxy) update(change func()) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	change()
 	close(p.changed)
 	p.changed = make(chan struct{})
+}
+
+// spawn runs f in a goroutine that wg counts.
+func spawn(wg *sync.WaitGroup, f func()) {
+	wg.Add(1)
+	go func() {
+		defer wg.Done()
+		f()
+	}()
 }

@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"reflect"
 	"strings"
 	"sync"
 	"testing"
@@ -16,8 +17,8 @@ import (
 	"github.com/redlatch/redlatch/internal/proxy"
 )
 
-// An echo answers each line with "+line" ("-line" if it begins with "bad") and
-// remembers it.
+// An echo is a server that records each line of text, and replies with "+" and the same text. If the text
+// starts with "bad", the reply starts with "-" instead.
 type echo struct {
 	listener net.Listener
 	mu       sync.Mutex
@@ -31,17 +32,16 @@ func newEcho(t *testing.T) *echo {
 		t.Fatal(err)
 	}
 	e := &echo{listener: l}
-	var wg sync.WaitGroup
-	wg.Go(func() {
+	go func() {
 		for {
 			c, err := l.Accept()
 			if err != nil {
 				return
 			}
-			wg.Go(func() { e.serve(c) })
+			go e.serve(c)
 		}
-	})
-	t.Cleanup(func() { l.Close(); wg.Wait() })
+	}()
+	t.Cleanup(func() { l.Close() })
 	return e
 }
 
@@ -106,7 +106,7 @@ func (c *client) wantEnd() {
 	}
 }
 
-// wantRefused accepts both faces of a reset: the dial fails, or the connection ends.
+// wantRefused checks that a new connection is reset, which may happen during or after the dial.
 func wantRefused(t *testing.T, p *proxy.Proxy) {
 	t.Helper()
 	refused := p.Stats().Refused
@@ -120,7 +120,7 @@ func wantRefused(t *testing.T, p *proxy.Proxy) {
 
 func await(t *testing.T, p *proxy.Proxy, ok func(proxy.Stats) bool) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
+	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
 	defer cancel()
 	if err := p.Await(ctx, ok); err != nil {
 		t.Fatal(err)
@@ -138,7 +138,7 @@ func start(t *testing.T) (*echo, *proxy.Proxy) {
 	return e, p
 }
 
-func TestForwardAndCount(t *testing.T) {
+func TestForwardsAndCountsTraffic(t *testing.T) {
 	_, p := start(t)
 	c := dial(t, p)
 	for range 3 {
@@ -153,7 +153,7 @@ func TestForwardAndCount(t *testing.T) {
 	await(t, p, func(s proxy.Stats) bool { return s.Open == 0 })
 }
 
-func TestHalfClose(t *testing.T) {
+func TestReplyArrivesAfterClientClosesItsHalf(t *testing.T) {
 	_, p := start(t)
 	c := dial(t, p)
 	c.send("last\n")
@@ -162,7 +162,7 @@ func TestHalfClose(t *testing.T) {
 	c.wantEnd()
 }
 
-func TestCut(t *testing.T) {
+func TestCutClosesOnlyExistingConnections(t *testing.T) {
 	_, p := start(t)
 	a, b := dial(t, p), dial(t, p)
 	for _, c := range []*client{a, b} {
@@ -182,7 +182,7 @@ func TestCut(t *testing.T) {
 	}
 }
 
-func TestForget(t *testing.T) {
+func TestForgottenConnectionIsSilent(t *testing.T) {
 	e, p := start(t)
 	old := dial(t, p)
 	old.send("a\n")
@@ -196,7 +196,7 @@ func TestForget(t *testing.T) {
 	c.send("b\n")
 	c.want("+b")
 	if got := e.seen(); got != "a,b" {
-		t.Errorf("the server got %q, want nothing of the old connection", got)
+		t.Errorf("the server got %q, want nothing from the old connection", got)
 	}
 	old.c.SetReadDeadline(time.Now().Add(10 * time.Millisecond))
 	var silent net.Error
@@ -205,7 +205,7 @@ func TestForget(t *testing.T) {
 	}
 }
 
-func TestRedirect(t *testing.T) {
+func TestRedirectMovesOnlyNewConnections(t *testing.T) {
 	first, p := start(t)
 	second := newEcho(t)
 	old := dial(t, p)
@@ -218,11 +218,11 @@ func TestRedirect(t *testing.T) {
 	old.send("c\n")
 	old.want("+c")
 	if first.seen() != "a,c" || second.seen() != "b" {
-		t.Errorf("got %q and %q, want the old connection to stay and the new one to go on", first.seen(), second.seen())
+		t.Errorf("got %q and %q, want the old connection to stay and the new one to move", first.seen(), second.seen())
 	}
 }
 
-func TestEndAt(t *testing.T) {
+func TestEndAtDiscardsTheMarkedRequest(t *testing.T) {
 	e, p := start(t)
 	p.Mark("bad")
 	p.EndAt(true)
@@ -238,14 +238,14 @@ func TestEndAt(t *testing.T) {
 	c.send("bad\n")
 	c.want("-bad")
 	if got := e.seen(); got != "good,good,bad" {
-		t.Errorf("the server has seen %q, want nothing that ended a connection", got)
+		t.Errorf("the server has seen %q, want none of the requests at which a connection was cut", got)
 	}
 	if got := p.Stats().Cut; got != 2 {
 		t.Errorf("Stats.Cut: got %d, want 2", got)
 	}
 }
 
-func TestRefuse(t *testing.T) {
+func TestRefuseResetsOnlyNewConnections(t *testing.T) {
 	_, p := start(t)
 	old := dial(t, p)
 	old.send("x\n")
@@ -260,23 +260,22 @@ func TestRefuse(t *testing.T) {
 	c.want("+z")
 }
 
-// A connection that is being made when the others are cut is a new one.
-func TestRefuseWhileDialling(t *testing.T) {
+func TestRefuseAppliesToADialInProgress(t *testing.T) {
 	_, p := start(t)
-	p.Dialling(func() {
+	p.BeforeDial(func() {
 		p.Refuse()
 		p.Cut()
 	})
 	wantRefused(t, p)
 }
 
-func TestRefuseUnreachable(t *testing.T) {
+func TestClientIsResetIfServerIsUnreachable(t *testing.T) {
 	e, p := start(t)
 	e.listener.Close()
 	wantRefused(t, p)
 }
 
-func TestStall(t *testing.T) {
+func TestStallHoldsTrafficUntilResume(t *testing.T) {
 	tests := []struct {
 		name string
 		d    proxy.Direction
@@ -315,7 +314,7 @@ func TestStall(t *testing.T) {
 	}
 }
 
-func TestDelay(t *testing.T) {
+func TestDelayPostponesReplies(t *testing.T) {
 	_, p := start(t)
 	p.Delay(50 * time.Millisecond)
 	c := dial(t, p)
@@ -327,14 +326,14 @@ func TestDelay(t *testing.T) {
 	}
 }
 
-func TestDropReply(t *testing.T) {
+func TestDropReplyLosesOneReply(t *testing.T) {
 	e, p := start(t)
 	p.Mark("mark")
 	p.DropReply()
 	other, c := dial(t, p), dial(t, p)
 	other.send("ping\n")
 	other.want("+ping")
-	c.send("a ma") // split over two pieces
+	c.send("a ma") // the mark spans two reads
 	await(t, p, func(s proxy.Stats) bool { return s.Requests == 2 })
 	c.send("rk\n")
 	c.wantEnd()
@@ -349,7 +348,7 @@ func TestDropReply(t *testing.T) {
 	}
 }
 
-func TestDuplicate(t *testing.T) {
+func TestDuplicateDeliversMarkedRequestsTwice(t *testing.T) {
 	e, p := start(t)
 	p.Mark("mark")
 	p.Duplicate(true)
@@ -366,13 +365,13 @@ func TestDuplicate(t *testing.T) {
 		t.Errorf("the server saw %q, want %q", got, want)
 	}
 	if got := p.Stats().Duplicated; got != 1 {
-		t.Errorf("Duplicated: got %d, want 1: an error answer is not counted", got)
+		t.Errorf("Duplicated: got %d, want 1: an error reply is not counted", got)
 	}
 }
 
-func TestAwaitEnds(t *testing.T) {
+func TestAwaitEndsWithItsContext(t *testing.T) {
 	_, p := start(t)
-	ctx, cancel := context.WithCancel(t.Context())
+	ctx, cancel := context.WithCancel(context.Background())
 	cancel()
 	err := p.Await(ctx, func(proxy.Stats) bool { return false })
 	if !errors.Is(err, context.Canceled) {
@@ -380,9 +379,32 @@ func TestAwaitEnds(t *testing.T) {
 	}
 }
 
-// TestClose relies on Close waiting for the proxy's goroutines: a stalled one
-// that did not end would keep it from returning.
-func TestClose(t *testing.T) {
+func TestRecordingsIdentifyConnections(t *testing.T) {
+	e, p := start(t)
+	p.Record()
+	first := dial(t, p)
+	first.send("a\n")
+	first.want("+a")
+	second := dial(t, p)
+	second.send("b\n")
+	second.want("+b")
+
+	if n := p.ForgetMatching("a"); n != 1 {
+		t.Errorf("ForgetMatching: got %d, want 1", n)
+	}
+	first.send("lost\n")
+	first.c.Close()
+	await(t, p, func(proxy.Stats) bool { return p.Recordings()[0].Closed })
+	second.send("c\n")
+	second.want("+c")
+
+	want := []proxy.Recording{{Sent: []byte("a\nlost\n"), Closed: true}, {Sent: []byte("b\nc\n")}}
+	if got := p.Recordings(); !reflect.DeepEqual(got, want) || e.seen() != "a,b,c" {
+		t.Errorf("got %+v, and the server saw %q; want %+v and a,b,c", got, e.seen(), want)
+	}
+}
+
+func TestCloseEndsStalledConnections(t *testing.T) {
 	_, p := start(t)
 	c := dial(t, p)
 	p.Stall(proxy.Both)
@@ -392,6 +414,6 @@ func TestClose(t *testing.T) {
 	c.wantEnd()
 	p.Close()
 	if _, err := net.Dial("tcp", p.Addr()); err == nil {
-		t.Error("a closed proxy accepts")
+		t.Error("a closed proxy accepted a connection")
 	}
 }

@@ -1,39 +1,45 @@
 package proxy
 
 import (
+	"cmp"
 	"fmt"
 	"net"
 	"syscall"
 	"time"
 )
 
-// Vanish lets new connections wait for ever, as an address does that no machine has, until Mend.
-// Existing ones go on.
+// Vanish makes attempts to connect hang, as if no machine had the address, until Mend is called. Existing
+// connections keep working.
 func (p *Proxy) Vanish() error {
-	if err := p.backlog(0); err != nil {
+	if err := p.setBacklog(0); err != nil {
 		return err
 	}
-	p.set(func() {
-		if p.back == nil {
-			p.back = make(chan struct{})
+	p.update(func() {
+		if p.vanished == nil {
+			p.vanished = make(chan struct{})
 		}
 	})
-	for { // the kernel answers until as many wait as it keeps
-		c, err := net.DialTimeout("tcp4", p.Addr(), 200*time.Millisecond)
+
+	// The kernel completes handshakes by itself until the backlog is full.
+	for {
+		filler, err := net.DialTimeout("tcp4", p.Addr(), 200*time.Millisecond)
 		if err != nil {
 			return nil
 		}
-		p.set(func() { p.fillers = append(p.fillers, c) })
+		p.update(func() { p.fillers = append(p.fillers, filler) })
 	}
 }
 
-// backlog says how many connections the kernel answers that the proxy has not taken.
-func (p *Proxy) backlog(n int) error {
+// setBacklog sets how many connections may wait to be accepted.
+func (p *Proxy) setBacklog(n int) error {
 	raw, err := p.listener.(*net.TCPListener).SyscallConn()
-	if err == nil {
-		err = raw.Control(func(fd uintptr) { err = syscall.Listen(int(fd), n) })
-	}
 	if err != nil {
+		return fmt.Errorf("proxy: %w", err)
+	}
+
+	var listenErr error
+	controlErr := raw.Control(func(fd uintptr) { listenErr = syscall.Listen(int(fd), n) })
+	if err := cmp.Or(controlErr, listenErr); err != nil {
 		return fmt.Errorf("proxy: %w", err)
 	}
 	return nil

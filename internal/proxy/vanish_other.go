@@ -4,7 +4,7 @@ package proxy
 
 import "errors"
 
-// Vanish lets new connections wait for ever; only Linux can be made to.
+// Vanish makes attempts to connect hang. It works only on Linux.
 func (p *Proxy) Vanish() error { return errors.ErrUnsupported }
 
-func (p *Proxy) backlog(int) error { return nil }
+func (p *Proxy) setBacklog(int) error { return nil }
