@@ -1,147 +1,133 @@
 package conformance
 
 import (
-	"fmt"
-	"net"
+	"cmp"
 	"os"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
 	"github.com/redlatch/redlatch/core"
 )
 
-// The environment variables that [Addrs] reads.
-const (
-	addrsVariable    = "REDLATCH_ADDRS"
-	requiredVariable = "REDLATCH_REQUIRED"
-)
-
-// Options says what the suite is to know about an adapter. Nil and the zero value
-// suit a client that talks to the one server that it is given.
+// Options describes an adapter to the suite. A nil *Options and the zero value of each field select the
+// defaults, which suit a client that connects to the one address that it is given.
 type Options struct {
-	// Discovers, if not empty, says why the client finds its servers by itself and
-	// does not stay with the address that dial was given, such as "a cluster client
-	// follows the slot map". The addresses are then seeds of one deployment, dial is
-	// given the first one, and the cases that need the proxy are skipped with this
-	// reason. Default: empty, addresses are independent servers.
+	// Discovers is for a client that finds its servers by itself, and says how: "a cluster client follows the
+	// slot map". Only the first address is then used, as a seed. The cases that need a proxy are skipped,
+	// because the client would bypass it.
 	Discovers string
 
-	// MaxOverrun is how long after the end of its context a call may come back. It is
-	// the longest of the client's own timeouts and a margin. Default: 10 s.
+	// MaxOverrun is how long a call to a hung server may outlive its context. It must exceed the client's own
+	// timeouts. The default is 15 s.
 	MaxOverrun time.Duration
 
-	// Waive maps names of cases that the adapter does not meet, such as
-	// "Scripter/Deadline", to the reason, which the skip shows. A name that the suite
-	// does not have, or an empty reason, is fatal. Default: none.
+	// Waive skips cases that the adapter cannot pass. It maps their names, such as "Scripter/ClosedClient", to
+	// the reason. An unknown name or an empty reason fails the test.
 	Waive map[string]string
 }
 
-// Run tests the Scripters that dial returns. It returns when all cases are done.
+// A testCase checks one rule.
+type testCase struct {
+	name string
+	run  func(*env)
+	rule string // printed if the case fails
+}
+
+var allCases = slices.Concat(scripterCases, optionalCases, subscriberCases, lockCases, faultCases)
+
+const (
+	// caseTimeout bounds all the waiting in one case. Only a failing case comes near it.
+	caseTimeout = 30 * time.Second
+
+	// maxConcurrentCases is independent of the number of processors, because cases mostly wait.
+	maxConcurrentCases = 8
+)
+
+// Run tests the adapter that dial returns, and returns when all cases have finished.
 //
-// addrs are the host:port of independent servers (but see [Options].Discovers): the
-// cases under Scripter use the first, the cases of locks use all. The servers
-// may be in use by others.
+// addrs are the host:port addresses of independent servers. One is enough, and three also test quorums.
 //
-// dial returns a Scripter whose client talks to the one server at addr, which may
-// be a proxy. It is called several times in each case, from parallel tests; it
-// makes a client of its own each time and registers with t.Cleanup what closes it.
+// dial must return a Scripter with a new client for addr, which is often a proxy, and must close that client
+// in t.Cleanup. It is called concurrently, and several times for each case.
 func Run(t *testing.T, addrs []string, dial func(t *testing.T, addr string) core.Scripter, opts *Options) {
 	t.Helper()
-	var o Options
+	s := suite{addrs: addrs, dial: dial, timeout: caseTimeout}
 	if opts != nil {
-		o = *opts
+		s.opts = *opts
 	}
-	if o.MaxOverrun < 0 {
-		t.Fatalf("conformance: Options.MaxOverrun is %v, want at least 0", o.MaxOverrun)
+	s.opts.MaxOverrun = cmp.Or(s.opts.MaxOverrun, 15*time.Second)
+	s.validate(t)
+	if s.opts.Discovers != "" {
+		s.addrs = addrs[:1]
 	}
-	if o.MaxOverrun == 0 {
-		o.MaxOverrun = 10 * time.Second
-	}
-	if len(addrs) == 0 {
-		t.Fatal("conformance: no addresses")
-	}
-	if o.Discovers != "" {
-		addrs = addrs[:1]
-	} else {
-		reach(t, addrs)
-	}
-	if err := checkWaived(o.Waive); err != nil {
-		t.Fatal(err)
-	}
-	for _, g := range groups {
-		t.Run(g.name, func(t *testing.T) {
-			for _, c := range g.checks {
-				t.Run(c.name, func(t *testing.T) {
-					if reason, ok := o.Waive[g.name+"/"+c.name]; ok {
-						t.Skipf("waived: %s", reason)
-					}
-					if c.proxied && o.Discovers != "" {
-						t.Skipf("needs a proxy before the server, but the client finds servers by itself: %s", o.Discovers)
-					}
-					t.Parallel()
-					nodes := addrs[:1]
-					if g.allNodes {
-						nodes = addrs
-					}
-					try(t, c, nodes, dial, o)
-				})
+
+	// Cases that wait for a client's timeouts come last in the tables, and should start first.
+	cases := slices.Clone(allCases)
+	slices.Reverse(cases)
+	forEachConcurrently(cases, func(c testCase) {
+		t.Run(c.name, func(t *testing.T) {
+			if reason, waived := s.opts.Waive[c.name]; waived {
+				t.Skipf("waived: %s", reason)
 			}
+			s.run(t, t, c)
 		})
-	}
+	})
 }
 
-// Addrs returns the addresses of the servers to test on, from the environment
-// variable REDLATCH_ADDRS: host:port, separated by commas. If it is not set, the
-// test is skipped, or fails if REDLATCH_REQUIRED is set.
-func Addrs(t *testing.T) []string {
+// A suite is the arguments of one call of Run.
+type suite struct {
+	addrs   []string
+	dial    func(t *testing.T, addr string) core.Scripter
+	opts    Options
+	timeout time.Duration // for each case
+}
+
+func (s suite) validate(t testing.TB) {
 	t.Helper()
-	var addrs []string
-	for addr := range strings.SplitSeq(os.Getenv(addrsVariable), ",") {
-		if addr = strings.TrimSpace(addr); addr != "" {
-			addrs = append(addrs, addr)
-		}
+	if len(s.addrs) == 0 {
+		t.Fatal("conformance: there are no addresses")
 	}
-	switch {
-	case len(addrs) > 0:
-		return addrs
-	case os.Getenv(requiredVariable) != "":
-		t.Fatalf("%s is not set and %s is: the test needs the addresses of Redis servers, host:port,host:port", addrsVariable, requiredVariable)
-	default:
-		t.Skipf("%s is not set: the test needs the addresses of Redis servers, host:port,host:port", addrsVariable)
-	}
-	return nil
-}
-
-// reach ends the test where a server does not accept, since every case would say
-// so in its own way.
-func reach(t *testing.T, addrs []string) {
-	t.Helper()
-	for i, addr := range addrs {
-		if slices.Contains(addrs[:i], addr) {
-			t.Fatalf("conformance: %s is given twice; addresses are independent servers", addr)
-		}
-		c, err := net.DialTimeout("tcp", addr, 5*time.Second)
-		if err != nil {
-			t.Fatalf("conformance: no server at %s: %v", addr, err)
-		}
-		c.Close()
-	}
-}
-
-func checkWaived(waive map[string]string) error {
-	for name, reason := range waive {
-		inGroup, called, _ := strings.Cut(name, "/")
-		known := slices.ContainsFunc(groups, func(g suite) bool {
-			return g.name == inGroup && slices.ContainsFunc(g.checks, func(c check) bool { return c.name == called })
-		})
-		if !known {
-			return fmt.Errorf("conformance: Options.Waive names %q, which is not a case", name)
+	for name, reason := range s.opts.Waive {
+		if !slices.ContainsFunc(allCases, func(c testCase) bool { return c.name == name }) {
+			t.Fatalf("conformance: Options.Waive names %q, which is not a case", name)
 		}
 		if reason == "" {
-			return fmt.Errorf("conformance: Options.Waive gives no reason for %q", name)
+			t.Fatalf("conformance: Options.Waive gives no reason for %q", name)
 		}
 	}
+}
+
+func forEachConcurrently[T any](items []T, f func(T)) {
+	var wg sync.WaitGroup
+	slots := make(chan struct{}, maxConcurrentCases)
+	for _, item := range items {
+		slots <- struct{}{}
+		wg.Add(1)
+		go func() {
+			defer wg.Done()
+			defer func() { <-slots }()
+			f(item)
+		}()
+	}
+	wg.Wait()
+}
+
+// Addrs returns the comma-separated addresses in the environment variable REDLATCH_ADDRS, which the command
+// redistest sets. If there are none, it skips the test, or fails it if REDLATCH_REQUIRED is set.
+func Addrs(t *testing.T) []string {
+	t.Helper()
+	addrs := strings.Fields(strings.ReplaceAll(os.Getenv("REDLATCH_ADDRS"), ",", " "))
+	if len(addrs) > 0 {
+		return addrs
+	}
+
+	const problem = "this test needs Redis servers: set REDLATCH_ADDRS to host:port,host:port,..."
+	if os.Getenv("REDLATCH_REQUIRED") != "" {
+		t.Fatal(problem)
+	}
+	t.Skip(problem)
 	return nil
 }

@@ -2,206 +2,233 @@ package conformance
 
 import (
 	"context"
-	"fmt"
+	"errors"
 	"time"
 
+	"github.com/redlatch/redlatch"
+	"github.com/redlatch/redlatch/core"
 	"github.com/redlatch/redlatch/internal/proxy"
+	"github.com/redlatch/redlatch/internal/resp"
+	"github.com/redlatch/redlatch/observe"
 )
 
-const (
-	brokenRule  = "a call whose connection breaks before the reply is an error; if the client sends it again by itself, its result is that run's answer; never a zero"
-	recoverRule = "a connection that broke is not used again: the client's next calls reach the server once it can be reached"
-	staleRule   = "a connection that broke before a call does not cost that call: after all idle connections were closed at most one call fails"
-	latencyRule = "a slow answer is an answer"
-)
-
-var faultChecks = []check{
-	{name: "StalledServer", rule: contextRule, proxied: true, run: stalledServer},
-	{name: "Restart", rule: recoverRule, proxied: true, run: restart},
-	{name: "CutConnection", rule: brokenRule, proxied: true, run: cutConnection},
-	{name: "CutIdleConnection", rule: recoverRule, proxied: true, run: cutIdle},
-	{name: "StaleConnections", rule: staleRule, proxied: true, run: stale},
-	{name: "LostReply", rule: brokenRule, proxied: true, run: lostReply},
-	{name: "DoubleDelivery", rule: "a script may be run twice for one call, whose result is the answer of one of the runs", proxied: true, run: doubleDelivery},
-	{name: "SlowServer", rule: latencyRule, proxied: true, run: slowServer},
+var faultCases = []testCase{
+	{"Faults/CanceledInFlight", testCanceledInFlight,
+		"a Lock that is canceled while its request is in flight returns at once, and leaves the lock free"},
+	{"Faults/LostReply", testLostReply,
+		"a call whose connection breaks before the reply is sent again, so the network error must stay in the chain"},
+	{"Faults/DuplicateRequests", testDuplicateRequests,
+		"a client may retry, because every script is safe to run twice"},
+	{"Faults/FlushedScriptCache", testFlushedScriptCache,
+		"locks keep working when a server forgets its scripts"},
+	{"Faults/ClosedConnections", testClosedConnections,
+		"holders and waiters carry on when the server closes all connections"},
+	{"Faults/HungMinority", testHungMinority,
+		"locks do not wait for a minority of the nodes"},
+	{"Faults/StallLeavesThePoolAlone", testStallLeavesThePoolAlone,
+		"the client belongs to the application, so an adapter never closes its idle connections"},
+	{"Faults/SilentSubscription", testSilentSubscription,
+		"a subscription whose connection has gone silent is replaced, so Subscribe must end with its context even then"},
+	{"Faults/DroppedConnections", testDroppedConnections,
+		"a lease with the default Expiry survives when a gateway drops all connections silently"},
 }
 
-// wantCounted accepts, from a call of countUp during a fault, an error, or the
-// answer of one of the runs that the server has done.
-func (c *trial) wantCounted(what string, got answer, key string) {
-	if got.err != nil {
-		c.wantError(what, got)
-		return
-	}
-	runs := c.count(key)
-	if len(got.values) != 1 || got.values[0] < 1 || got.values[0] > runs {
-		c.errorf("%s: got %v, want an error or one of the answers 1 to %d that the server gave", what, got, runs)
-	}
-}
+// stats returns the counters of the proxy in front of the first node, which every kind of lock uses.
+func (p *process) stats() proxy.Stats { return p.proxies[0].Stats() }
 
-func cutConnection(c *trial) {
-	c.warm()
-	key := c.key("counter")
-	ctx, cancel := context.WithTimeout(c.ctx, callTime())
-	defer cancel()
-	c.run(c.ways(countUp)[0], []string{key}, nil) // caches the script
-	results := c.inFlight(ctx, countUp, []string{key}, nil)
-	if c.proxy.Cut() == 0 {
-		c.fatalf("the proxy had no connection to cut")
-	}
-	c.proxy.Resume()
-	for i, result := range results {
-		what := fmt.Sprintf("call %d, whose connection was cut before its answer,", i+1)
-		c.wantCounted(what, wait(c, result, callTime()+c.overrun, what), key)
-	}
-	c.recovers("a cut of the connection in the middle of a call")
-}
-
-func cutIdle(c *trial) {
-	ctx, cancel := context.WithTimeout(c.ctx, callTime())
-	defer cancel()
-	for round := range 3 {
-		var results []<-chan answer
-		for range 5 {
-			results = append(results, c.start(ctx, c.ways("return {5}")[0], []string{c.prefix}, nil))
-		}
-		for _, result := range results {
-			got := wait(c, result, callTime()+c.overrun, "a call")
-			if round == 0 || got.err == nil { // later ones may meet what the cut before has left
-				c.want("a call before the cut", got, 5)
-			}
-		}
-		c.sawTraffic()
-		if c.proxy.Cut() == 0 {
-			c.skipf("the client keeps no connection open between calls")
-		}
-		c.recovers("a cut of all idle connections")
+// fillPools leaves each of the process's clients with several idle connections.
+func (e *env) fillPools(p *process) {
+	e.Helper()
+	for i, node := range p.nodes {
+		e.fillPool(node, p.proxies[i])
 	}
 }
 
-// stale closes all idle connections while the server is fine, as it does itself after its
-// timeout, or a load balancer. A client that is told by its sockets may be a moment late,
-// and pay with one call.
-func stale(c *trial) {
-	const calls = 16
-	c.warm()
-	c.proxy.Delay(20 * time.Millisecond) // all are under way at once
-	ctx, cancel := context.WithTimeout(c.ctx, callTime())
-	defer cancel()
-	w := c.ways("return {5}")[1]
-	var results []<-chan answer
-	for range calls {
-		results = append(results, c.start(ctx, w, []string{c.prefix}, nil))
-	}
-	for _, result := range results {
-		c.want("a call before the cut", wait(c, result, callTime()+c.overrun, "a call"), 5)
-	}
-	c.proxy.Delay(0)
-	if c.proxy.Cut() == 0 {
-		c.skipf("the client keeps no connection open between calls")
-	}
-	failed, last := 0, error(nil)
-	for range calls {
-		if got := c.run(w, []string{c.prefix}, nil); got.err != nil {
-			failed, last = failed+1, got.err
-		} else {
-			c.want("a call after the cut", got, 5)
-		}
-	}
-	if failed > 1 {
-		c.errorf("%d of %d calls have failed after a cut of all idle connections, the last with %q, want at most 1", failed, calls, last)
-	}
+// warmUp caches the scripts of l, so that the next request that a fault hits is one that changes the lock.
+func (e *env) warmUp(l redlatch.Locker) {
+	e.Helper()
+	e.release(e.lock(l))
 }
 
-func lostReply(c *trial) {
-	c.warm()
-	for _, w := range c.ways(countUp) {
-		c.run(w, []string{c.key("cached")}, nil)
-		key := c.key(w.name)
-		before := c.proxy.Stats().Dropped
-		c.proxy.DropReply()
-		got := c.run(w, []string{key}, nil)
-		if dropped := c.proxy.Stats().Dropped - before; dropped != 1 {
-			c.fatalf("%s: the proxy has dropped %d replies, want 1", w.name, dropped)
-		}
-		c.wantCounted(w.name+" whose reply is lost", got, key)
-		if runs := c.count(key); runs < 1 || runs > 2 {
-			c.errorf("%s whose reply is lost: the server has run the script %d times, want 1, or 2 if the client sends it again", w.name, runs)
-		}
-		c.recovers("a lost reply")
-	}
-}
+func testCanceledInFlight(e *env) {
+	us, them := e.newProxiedProcess(redlatch.Options{}), e.newProcess(redlatch.Options{})
+	for _, c := range e.conflicts(us, them) {
+		e.warmUp(c.ours)
+		us.onEachProxy(func(p *proxy.Proxy) { p.Stall(proxy.Replies) })
+		before := us.stats()
 
-func doubleDelivery(c *trial) {
-	c.warm()
-	ways := c.ways(countUp)
-	c.run(ways[0], []string{c.key("cached")}, nil)
-	c.proxy.Duplicate(true)
-	for _, w := range ways {
-		key := c.key(w.name)
-		for i := range int64(10) {
-			before := c.proxy.Stats().Duplicated
-			got := c.run(w, []string{key}, nil)
-			c.sawTraffic()
-			if c.proxy.Stats().Duplicated == before {
-				c.skipf("the server refuses commands on a connection that has not authenticated, so that nothing can be delivered twice")
-			}
-			c.want(w.name+" that is delivered twice and adds 1 each time", got, 2*i+2)
-		}
-	}
-}
-
-func slowServer(c *trial) {
-	c.warm()
-	const delay = 100 * time.Millisecond
-	c.proxy.Delay(delay)
-	for _, w := range c.ways("return {6}") {
-		begin := time.Now()
-		c.want(w.name+" of a server that answers late", c.run(w, []string{c.prefix}, nil), 6)
-		if took := time.Since(begin); took < delay {
-			c.errorf("%s of a server that answers after %v has come back after %v", w.name, delay, took)
-		}
-	}
-	ctx, cancel := context.WithTimeout(c.ctx, callTime())
-	defer cancel()
-	var results []<-chan answer
-	for i := range 20 {
-		results = append(results, c.start(ctx, c.ways("return {#ARGV}")[0], []string{c.prefix}, make([]string, i)))
-	}
-	for i, result := range results {
-		what := fmt.Sprintf("call %d of 20 at the same time, of a server that answers late,", i+1)
-		c.want(what, wait(c, result, callTime()+c.overrun, what), int64(i))
-	}
-}
-
-// stalledServer has a server that takes connections and requests and says nothing.
-func stalledServer(c *trial) {
-	c.warm()
-	c.proxy.Stall(proxy.Both)
-	_, limit, results := c.runOut(16, 150*time.Millisecond, "return {6}")
-	for i, result := range results {
-		what := fmt.Sprintf("the return of call %d of 16, whose contexts had a deadline of %v, from a server that says nothing,", i+1, limit)
-		c.wantError(what, wait(c, result, limit+c.overrun, what))
-	}
-	c.proxy.Resume()
-	c.recovers("a stall of the server")
-}
-
-// restart looks to the client as a server that goes away and comes back.
-func restart(c *trial) {
-	c.warm()
-	c.proxy.Refuse()
-	c.proxy.Cut()
-	for i := 1; c.proxy.Stats().Refused == 0; i++ {
-		ctx, cancel := context.WithTimeout(c.ctx, time.Second)
-		what := fmt.Sprintf("call %d while the server cannot be reached", i)
-		got := wait(c, c.start(ctx, c.ways("return {6}")[0], []string{c.prefix}, nil), time.Second+c.overrun, what)
+		ctx, cancel := context.WithCancel(e.ctx)
+		returned := async(func() error {
+			_, err := c.ours.Lock(ctx)
+			return err
+		})
+		e.waitFor("the server to reply to Lock", func() bool {
+			now := us.stats()
+			return now.Requests > before.Requests && now.Replies > before.Replies
+		})
 		cancel()
-		c.wantError(what, got)
-		if i == 20 && c.proxy.Stats().Refused == 0 {
-			c.fatalf("20 calls after its connections were cut the client has not tried to connect: %+v", c.proxy.Stats())
+		e.wantError(receive(e, "the canceled Lock to return", returned), context.Canceled, "the canceled Lock")
+
+		us.onEachProxy((*proxy.Proxy).Resume)
+		e.release(e.lock(c.theirs))
+	}
+}
+
+func testLostReply(e *env) {
+	us, them := e.newProxiedProcess(redlatch.Options{}), e.newProcess(redlatch.Options{})
+	for _, c := range e.conflicts(us, them) {
+		e.warmUp(c.ours)
+		before := us.stats().Dropped
+
+		us.onEachProxy((*proxy.Proxy).DropReply)
+		lease := e.lock(c.ours)
+		e.waitFor("the reply to Lock to be dropped", func() bool { return us.stats().Dropped > before })
+		e.wantHeld(c.theirs)
+
+		us.onEachProxy((*proxy.Proxy).DropReply)
+		e.releaseWithRetries(lease)
+		e.waitFor("the reply to Release to be dropped", func() bool { return us.stats().Dropped > before+1 })
+		e.release(e.lock(c.theirs))
+		us.onEachProxy((*proxy.Proxy).Mend)
+	}
+}
+
+// releaseWithRetries is like release for a request that the client may send twice by itself. The second copy
+// finds the lock gone, which looks like a lost lease.
+func (e *env) releaseWithRetries(lease *redlatch.Lease) {
+	e.Helper()
+	e.must(context.Cause(lease.Context()), "the lease before its release")
+	if err := lease.Release(e.ctx); !errors.Is(err, redlatch.ErrLost) {
+		e.must(err, "Release")
+	}
+}
+
+func testDuplicateRequests(e *env) {
+	us, them := e.newProxiedProcess(redlatch.Options{}), e.newProcess(redlatch.Options{})
+	us.onEachProxy(func(p *proxy.Proxy) { p.Duplicate(true) })
+
+	for _, c := range e.conflicts(us, them) {
+		lease := e.lock(c.ours)
+		e.must(lease.Confirm(e.ctx), "Confirm")
+		e.wantHeld(c.theirs)
+		e.releaseWithRetries(lease)
+		e.release(e.lock(c.theirs))
+	}
+	if us.stats().Duplicated == 0 {
+		e.Skip("the server ran none of the duplicates, perhaps because it requires a password")
+	}
+}
+
+func testFlushedScriptCache(e *env) {
+	us := e.newProxiedProcess(redlatch.Options{})
+	lease := e.lock(us.Mutex("mutex"))
+	e.must(lease.Confirm(e.ctx), "Confirm")
+
+	// A concurrent case may load the script again before this process misses it.
+	us.proxies[0].Mark("-- extend.lua")
+	before := us.stats().Marked
+	e.waitFor("a script to be sent in full", func() bool {
+		for _, addr := range e.addrs {
+			if _, err := resp.Do(e.ctx, addr, "SCRIPT", "FLUSH"); err != nil {
+				e.Skipf("SCRIPT FLUSH failed: %v", err)
+			}
+		}
+		e.must(lease.Confirm(e.ctx), "Confirm after SCRIPT FLUSH")
+		return us.stats().Marked > before
+	})
+	e.release(lease)
+}
+
+func testClosedConnections(e *env) {
+	holder, waiter := e.newProxiedProcess(redlatch.Options{}), e.newProxiedProcess(redlatch.Options{})
+	lease := e.lock(holder.Mutex("mutex"))
+	acquired := e.enqueue(waiter, waiter.Mutex("mutex"))
+	e.fillPools(holder)
+
+	for _, p := range []*process{holder, waiter} {
+		p.onEachProxy(func(p *proxy.Proxy) { p.Cut() })
+	}
+	e.lock(holder.Mutex("another")) // the closed connections in the pool must not make this fail
+	e.must(lease.Confirm(e.ctx), "Confirm")
+
+	e.release(lease)
+	e.must(receive(e, "the waiter to get the lock", acquired), "the waiter's Lock")
+}
+
+func testHungMinority(e *env) {
+	if len(e.addrs) < 3 {
+		e.Skip("a minority needs at least three servers")
+	}
+	opts := redlatch.Options{Timeout: time.Minute} // waiting for the hung node would outlast the case
+	us, them := e.newProxiedProcess(opts), e.newProxiedProcess(opts)
+	for _, p := range []*process{us, them} {
+		e.warmUp(p.Mutex("mutex"))
+		p.proxies[0].Stall(proxy.Both)
+	}
+	before := us.stats().Requests
+
+	lease := e.lock(us.Mutex("mutex"))
+	e.waitFor("a request to the hung node", func() bool { return us.stats().Requests > before })
+	e.must(lease.Confirm(e.ctx), "Confirm")
+	acquired := e.enqueue(them, them.Mutex("mutex"))
+	e.release(lease)
+	e.must(receive(e, "the waiter to get the lock", acquired), "the waiter's Lock")
+}
+
+func testStallLeavesThePoolAlone(e *env) {
+	e.addrs = e.addrs[:1]
+	us := e.newProxiedProcess(redlatch.Options{Timeout: 300 * time.Millisecond})
+	p := us.proxies[0]
+	e.fillPools(us)
+	before := p.Recordings()
+
+	p.Stall(proxy.Both)
+	_, err := us.Mutex("mutex").TryLock(e.ctx)
+	e.wantError(err, redlatch.ErrTimeout, "TryLock while the server hangs")
+	p.Resume()
+	e.waitFor("the client to recover", func() bool { return us.Ping(e.ctx) == nil })
+
+	// A client may close a connection on which a call timed out. The others were not involved.
+	for i, after := range p.Recordings()[:len(before)] {
+		wasIdle := len(after.Sent) == len(before[i].Sent)
+		if wasIdle && after.Closed && !before[i].Closed {
+			e.Fatal("an idle connection was closed after a call on another connection had timed out")
 		}
 	}
-	c.proxy.Accept()
-	c.recovers("a restart of the server")
+}
+
+func testSilentSubscription(e *env) {
+	e.addrs = e.addrs[:1]
+	holder, waiter := e.newProcess(redlatch.Options{}), e.newProxiedProcess(withoutPolling)
+	implements[core.Subscriber](e, waiter.nodes[0])
+	lease := e.lock(holder.Mutex("mutex"))
+	acquired := e.enqueue(waiter, waiter.Mutex("mutex"))
+	e.waitFor("the waiter to subscribe", func() bool { return waiter.count(observe.Subscribed) > 0 })
+
+	p := waiter.proxies[0]
+	if p.ForgetMatching("\nSUBSCRIBE\r")+p.ForgetMatching("\nsubscribe\r") == 0 {
+		e.Fatal("no connection has carried SUBSCRIBE")
+	}
+	e.waitFor("the waiter to subscribe again", func() bool { return waiter.count(observe.Subscribed) > 1 })
+
+	e.release(lease)
+	e.must(receive(e, "the waiter to get the lock", acquired), "the waiter's Lock")
+}
+
+// testDroppedConnections does not sit through a lease with the default options. Such a lease has 20 s left
+// when it is due for extension, so it is enough to show that an extension succeeds within that time.
+func testDroppedConnections(e *env) {
+	const expiry = 20 * time.Second
+	us := e.newProxiedProcess(redlatch.Options{Expiry: expiry, ExtensionCadence: 100 * time.Millisecond})
+	lease := e.lock(us.Mutex("mutex"))
+	e.fillPools(us)
+
+	us.onEachProxy(func(p *proxy.Proxy) { p.Forget() })
+	droppedAt := time.Now()
+	e.waitFor("an extension after the connections were dropped", func() bool {
+		e.must(context.Cause(lease.Context()), "the lease")
+		return lease.ValidUntil().After(droppedAt.Add(expiry)) // only a later request can achieve this
+	})
+	e.wantHeld(e.newProcess(redlatch.Options{}).Mutex("mutex"))
+	us.onEachProxy(func(p *proxy.Proxy) { p.Cut() }) // lets the clients close quickly
 }

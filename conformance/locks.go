@@ -1,380 +1,416 @@
 package conformance
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
+	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/redlatch/redlatch"
 	"github.com/redlatch/redlatch/core"
+	"github.com/redlatch/redlatch/internal/failure"
+	"github.com/redlatch/redlatch/internal/proxy"
+	"github.com/redlatch/redlatch/observe"
+	"github.com/redlatch/redlatch/owned"
 )
 
-// A lockKind is a kind of lock that excludes all others of its name: what the
-// cases that all kinds share are run with.
-type lockKind struct {
-	name string
-	one  bool // it lives on the first node alone
-	make func(p *redlatch.Provider, name string) (redlatch.Locker, error)
+var lockCases = []testCase{
+	{"Locks/Mutex", testMutex,
+		"a mutex has one holder at a time, and each has a greater fencing token than the last"},
+	{"Locks/RWMutex", testRWMutex,
+		"a reader-writer lock has one writer or any number of readers"},
+	{"Locks/Semaphore", testSemaphore,
+		"a semaphore hands out its permits, and no more"},
+	{"Locks/SeveralPermits", testSeveralPermits,
+		"a request for several permits gets all of them at once, and is not overtaken"},
+	{"Locks/HandOver", testHandOver,
+		"a release wakes the next waiter, which polls only if the adapter is not a core.Subscriber"},
+	{"Locks/Owned", testOwned,
+		"an owned lock belongs to its owner in every process, and excludes the mutex with the same name"},
+	{"Locks/MinReplicas", testMinReplicas,
+		"with Options.MinReplicas, a grant that too few replicas acknowledge fails and is undone"},
+	{"Locks/FixedTTL", testFixedTTL,
+		"a lock with a fixed TTL ends when that runs out, and Extend makes it longer or shorter"},
+	{"Locks/ExpiryPerLock", testExpiryPerLock,
+		"the lock of a holder that is cut off ends after its own Expiry, and the lease ends first"},
+	{"Locks/MinimumHold", testMinimumHold,
+		"a minimum hold time keeps others out, even beyond Expiry and after the provider is closed"},
+	{"Locks/Extension", testExtension,
+		"a lease is extended for as long as it is held"},
 }
 
-var (
-	mutexKind = lockKind{"mutex", false, func(p *redlatch.Provider, name string) (redlatch.Locker, error) {
-		return p.Mutex(name), nil
-	}}
-	writerKind = lockKind{"writer", false, func(p *redlatch.Provider, name string) (redlatch.Locker, error) {
-		return p.RWMutex(name), nil
-	}}
-	permitKind = lockKind{"permit", true, func(p *redlatch.Provider, name string) (redlatch.Locker, error) {
-		s, err := p.Semaphore(name, 1)
-		if err != nil {
-			return nil, err
-		}
-		return s.Locker(), nil
-	}}
+const (
+	// longExpiry outlasts a case, so that a lock that was not released cannot go unnoticed.
+	longExpiry = 2 * time.Minute
+
+	// shortExpiry is for cases that wait for an expiry. A busy machine must be able to extend a lease in time.
+	shortExpiry = 3 * time.Second
 )
 
-// on returns f as a check of the kind, which uses no more nodes than it needs.
-func (k lockKind) on(f func(c *trial, k lockKind)) func(c *trial) {
-	return func(c *trial) {
-		if k.one {
-			c.nodes = c.nodes[:1]
-		}
-		f(c, k)
+// A process stands for a program that uses locks. It has its own provider and Redis clients.
+type process struct {
+	*redlatch.Provider
+	nodes   []core.Scripter
+	proxies []*proxy.Proxy // one for each node, or none
+
+	mu     sync.Mutex
+	events map[observe.Kind]int
+}
+
+// newProcess returns a process that is connected to all servers.
+func (e *env) newProcess(opts redlatch.Options) *process {
+	p := &process{}
+	for _, addr := range e.addrs {
+		p.nodes = append(p.nodes, e.dial(e.t, addr))
 	}
+	return e.startProvider(p, opts)
 }
 
-// patient is for cases in which nothing has to expire: a slow machine has time.
-func patient() *redlatch.Options {
-	return &redlatch.Options{Expiry: 20 * time.Second, MinValidity: 10 * time.Second, MaxBusyWait: 200 * time.Millisecond}
-}
-
-// lively is for cases in which leases have to be extended, and none to expire: they
-// outlast a machine that stands still for some seconds. What a fault leaves of them is
-// gone after leftTime all the same.
-func lively() *redlatch.Options {
-	return &redlatch.Options{
-		Expiry: 5 * time.Second, MinValidity: time.Second, ExtensionCadence: 300 * time.Millisecond,
-		MaxBusyWait: 200 * time.Millisecond,
+// newProxiedProcess is like newProcess, with a proxy in front of each server.
+func (e *env) newProxiedProcess(opts redlatch.Options) *process {
+	p := &process{}
+	for _, addr := range e.addrs {
+		node, proxy := e.connectThroughProxy(addr)
+		p.nodes, p.proxies = append(p.nodes, node), append(p.proxies, proxy)
 	}
+	return e.startProvider(p, opts)
 }
 
-// lasting is lively with an Expiry that a case can wait for. Of a machine that stands still
-// its leases, and with 3.5 s its calls, outlast three seconds.
-func lasting() *redlatch.Options {
-	o := lively()
-	o.Expiry, o.MinValidity = 4*time.Second, 500*time.Millisecond
-	return o
-}
-
-// brisk is for a lease that has to expire, and for no other beside it. It may do so
-// before the case wants it to: see taken.
-func brisk() *redlatch.Options {
-	return &redlatch.Options{
-		Expiry: time.Second, MinValidity: 400 * time.Millisecond, ExtensionCadence: 200 * time.Millisecond,
-		MaxBusyWait: 200 * time.Millisecond,
+func (e *env) startProvider(p *process, opts redlatch.Options) *process {
+	opts.KeyPrefix = e.prefix()
+	opts.Expiry = cmp.Or(opts.Expiry, longExpiry)
+	opts.Timeout = cmp.Or(opts.Timeout, 10*time.Second) // a busy machine must not look like an outage
+	p.events = map[observe.Kind]int{}
+	opts.Observer = func(event observe.Event) {
+		p.mu.Lock()
+		defer p.mu.Unlock()
+		p.events[event.Kind]++
 	}
-}
 
-// provider returns a provider on the Scripters under test, which go through the
-// proxies, if any. The end of the case closes it.
-func (c *trial) provider(o *redlatch.Options) *redlatch.Provider {
-	return c.providerOn(o, func(n node) core.Scripter { return n.s })
-}
-
-// rival returns a provider on other clients, which never go through a proxy.
-func (c *trial) rival(o *redlatch.Options) *redlatch.Provider {
-	return c.providerOn(o, func(n node) core.Scripter { return n.side })
-}
-
-func (c *trial) providerOn(o *redlatch.Options, of func(n node) core.Scripter) *redlatch.Provider {
-	var scripters []core.Scripter
-	for _, n := range c.nodes {
-		scripters = append(scripters, of(n))
-	}
-	own := *o
-	own.KeyPrefix = c.prefix
-	p, err := redlatch.New(&own, scripters...)
-	if err != nil {
-		c.fatalf("redlatch.New: got %q, want no error", err)
-	}
-	c.atEnd(func() { p.Close() })
+	var err error
+	p.Provider, err = redlatch.New(&opts, p.nodes...)
+	e.must(err, "redlatch.New")
+	e.t.Cleanup(func() {
+		p.onEachProxy((*proxy.Proxy).Mend)
+		_ = p.Close() // the case has checked the releases that matter to it
+	})
 	return p
 }
 
-// locker returns the lock of that name on p.
-func (c *trial) locker(k lockKind, p *redlatch.Provider, name string) redlatch.Locker {
-	l, err := k.make(p, name)
-	if err != nil {
-		c.fatalf("making the %s %q: got %q, want no error", k.name, name, err)
-	}
-	return l
+// count returns how many events of a kind the process has observed.
+func (p *process) count(kind observe.Kind) int {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.events[kind]
 }
 
-// A grant is what Lock or TryLock returned.
-type grant struct {
-	lease *redlatch.Lease
-	err   error
-}
-
-// lock calls l.Lock in a goroutine of its own.
-func (c *trial) lock(ctx context.Context, l redlatch.Locker) <-chan grant {
-	result := make(chan grant, 1)
-	go func() {
-		lease, err := l.Lock(ctx)
-		result <- grant{lease, err}
-	}()
-	return result
-}
-
-// mustLock returns a lease of l, and ends the case if there is none in time.
-func (c *trial) mustLock(what string, l redlatch.Locker) *redlatch.Lease {
-	ctx, cancel := context.WithTimeout(c.ctx, callTime())
-	defer cancel()
-	return c.granted(what, c.lock(ctx, l))
-}
-
-// granted returns the lease that is to come from result.
-func (c *trial) granted(what string, result <-chan grant) *redlatch.Lease {
-	limit := callTime() + c.overrun
-	timer := time.NewTimer(limit)
-	defer timer.Stop()
-	select {
-	case g := <-result:
-		if g.err != nil {
-			c.fatalf("%s: got %q, want a lease", what, g.err)
-		}
-		return g.lease
-	case <-timer.C:
-		c.fatalf("%s has not come after %v; on the servers there is %s", what, limit, c.state())
-	}
-	panic("unreachable")
-}
-
-// state describes the keys of the case, for messages.
-func (c *trial) state() string {
-	var all []string
-	for i, n := range c.nodes {
-		for _, k := range c.keysOf(n) {
-			all = append(all, fmt.Sprintf("%q for %v on node %d", k.name, k.ttl, i))
-		}
-	}
-	return strings.Join(all, ", ")
-}
-
-// tryLock calls l.TryLock and bounds the wait for it.
-func (c *trial) tryLock(l redlatch.Locker) grant {
-	ctx, cancel := context.WithTimeout(c.ctx, callTime())
-	defer cancel()
-	result := make(chan grant, 1)
-	go func() {
-		lease, err := l.TryLock(ctx)
-		result <- grant{lease, err}
-	}()
-	return wait(c, result, callTime()+c.overrun, "TryLock's return")
-}
-
-// wantRefused checks that TryLock finds the lock held, or waited for.
-func (c *trial) wantRefused(what string, l redlatch.Locker) {
-	if g := c.tryLock(l); g.err == nil {
-		c.errorf("%s: got a lease, want redlatch.ErrNotAcquired", what)
-		g.lease.Release(c.ctx)
-	} else if !errors.Is(g.err, redlatch.ErrNotAcquired) {
-		c.errorf("%s: got %q, want redlatch.ErrNotAcquired", what, g.err)
+func (p *process) onEachProxy(f func(*proxy.Proxy)) {
+	for _, proxy := range p.proxies {
+		f(proxy)
 	}
 }
 
-// wantExcluded checks that TryLock finds the lock held, or waited for, for as long as the
-// lease of another client has not ended.
-func (c *trial) wantExcluded(what string, l redlatch.Locker, by *redlatch.Lease) {
-	g := c.tryLock(l)
-	held := by.Context().Err() == nil // after the attempt, so that it was held all the time
-	switch {
-	case g.err == nil:
-		if held {
-			c.errorf("%s: got a lease, want redlatch.ErrNotAcquired: the other's lease is valid until %v", what, by.ValidUntil())
-		}
-		c.release("a lease after another's", g.lease)
-	case !errors.Is(g.err, redlatch.ErrNotAcquired):
-		c.errorf("%s: got %q, want redlatch.ErrNotAcquired", what, g.err)
+func (e *env) semaphore(p *process, limit int) *redlatch.Semaphore {
+	semaphore, err := p.Semaphore("semaphore", limit)
+	e.must(err, "creating a semaphore")
+	return semaphore
+}
+
+func (e *env) mutexWith(p *process, name string, opts redlatch.LockOptions) *redlatch.Mutex {
+	mutex, err := p.Mutex(name).With(opts)
+	e.must(err, "setting a mutex's options")
+	return mutex
+}
+
+// A conflict is two ways to hold a lock that exclude each other.
+type conflict struct{ ours, theirs redlatch.Locker }
+
+// conflicts returns a conflict between two processes for every way to hold a lock.
+func (e *env) conflicts(us, them *process) []conflict {
+	return []conflict{
+		{us.Mutex("mutex"), them.Mutex("mutex")},
+		{us.RWMutex("writer"), them.RWMutex("writer").RLocker()},
+		{us.RWMutex("reader").RLocker(), them.RWMutex("reader")},
+		{e.semaphore(us, 1).Locker(), e.semaphore(them, 1).Locker()},
 	}
 }
 
-// release ends a lease that must not have been lost.
-func (c *trial) release(what string, lease *redlatch.Lease) {
-	if err := c.releaseErr(lease); err != nil {
-		c.errorf("Release of %s: got %q, want no error", what, err)
-	}
-}
-
-// releaseAfterFault ends a lease whose client may still have connections that have
-// been cut: it may need more tries than Release makes before it returns.
-func (c *trial) releaseAfterFault(what string, lease *redlatch.Lease) {
-	var failed *redlatch.NodeError
-	if err := c.releaseErr(lease); err != nil && !errors.As(err, &failed) || errors.Is(err, redlatch.ErrLost) {
-		c.errorf("Release of %s: got %q, want no error or a redlatch.NodeError", what, err)
-	}
-}
-
-func (c *trial) releaseErr(lease *redlatch.Lease) error {
-	result := make(chan error, 1)
-	go func() { result <- lease.Release(c.ctx) }()
-	return wait(c, result, callTime()+c.overrun, "Release's return")
-}
-
-// wantHeld checks that a lease has not ended.
-func (c *trial) wantHeld(what string, lease *redlatch.Lease) {
-	if lease.Context().Err() != nil {
-		c.errorf("%s: the lease has ended with the cause %q, want it held", what, context.Cause(lease.Context()))
-	}
-}
-
-// wantLost waits until a lease is lost and checks how it tells.
-func (c *trial) wantLost(what string, lease *redlatch.Lease, limit time.Duration) {
-	wait(c, lease.Context().Done(), limit, "the end of the context of "+what)
-	if cause := context.Cause(lease.Context()); !errors.Is(cause, redlatch.ErrLost) {
-		c.errorf("the context of %s: got the cause %q, want redlatch.ErrLost", what, cause)
-	}
-	wait(c, lease.Lost(), limit, "Lost of "+what)
-	if err := c.releaseErr(lease); !errors.Is(err, redlatch.ErrLost) {
-		c.errorf("Release of %s after its loss: got %v, want redlatch.ErrLost", what, err)
-	}
-}
-
-// waiting returns when somebody stands in line for the lock of that name: who calls
-// Lock with this result.
-func (c *trial) waiting(what, name string, result <-chan grant) {
-	c.until(what+" standing in line", func() bool {
-		if len(result) > 0 {
-			g := <-result
-			c.fatalf("Lock of %s, of a lock that is held, has returned: got the error %v, want it to wait", what, g.err)
-		}
-		return slices.Max(c.lines(name)) > 0
-	})
-}
-
-// told returns when a majority has answered whoever stands in line for the lock of that name:
-// then it asks again, which prolongs the line.
-func (c *trial) told(what, name string) {
-	before, again := c.lines(name), map[int]bool{}
-	c.until(what+" asking again", func() bool {
-		now := c.lines(name)
-		for i := range now {
-			if before[i] > 0 && now[i] > before[i] {
-				again[i] = true
-			}
-		}
-		before = now
-		return len(again) > len(c.nodes)/2
-	})
-}
-
-// lines returns for each node the TTL of the line for the lock of that name; 0: nobody stands there.
-func (c *trial) lines(name string) []time.Duration {
-	ttls := make([]time.Duration, len(c.nodes))
-	for i, n := range c.nodes {
-		for _, k := range c.keysOf(n) {
-			if strings.HasPrefix(k.name, name+":") && k.waits > 0 {
-				ttls[i] = k.ttl
-			}
-		}
-	}
-	return ttls
-}
-
-// until waits for what cannot be waited for otherwise.
-func (c *trial) until(what string, ok func() bool) {
-	for deadline := time.Now().Add(callTime()); !ok(); time.Sleep(5 * time.Millisecond) {
-		if time.Now().After(deadline) || c.ctx.Err() != nil {
-			c.fatalf("%s has not come after %v; on the servers there is %s", what, callTime(), c.state())
-		}
-	}
-}
-
-// everywhere returns when a lock that a majority has granted is held on all nodes.
-// Until then a later caller may be the first on some of them.
-func (c *trial) everywhere() {
-	for i, n := range c.nodes {
-		c.until(fmt.Sprintf("the hold on node %d", i), func() bool { return c.holdOn(n) })
-	}
-}
-
-// holdOn reports whether there is a hold of the case on n.
-func (c *trial) holdOn(n node) bool { return slices.ContainsFunc(c.keysOf(n), leftKey.isHold) }
-
-// taken returns a lease of a free lock that is held on all nodes. With brisk options a
-// slow machine may need two attempts, or lose the first lease meanwhile.
-func (c *trial) taken(l redlatch.Locker) *redlatch.Lease {
-	var lease *redlatch.Lease
-	c.until("a lease of a free lock, held on all nodes,", func() bool {
-		if lease == nil || lease.Context().Err() != nil {
-			if lease = c.tryLock(l).lease; lease == nil {
-				return false
-			}
-		}
-		for _, n := range c.nodes {
-			if !c.holdOn(n) {
-				return false
-			}
-		}
-		return true
-	})
+func (e *env) lock(l redlatch.Locker) *redlatch.Lease {
+	e.Helper()
+	lease, err := l.Lock(e.ctx)
+	e.must(err, fmt.Sprintf("locking %q", l.Name()))
 	return lease
 }
 
-// used takes and releases the lock, so that its clients are connected, its nodes
-// verified and its scripts cached.
-func (c *trial) used(l redlatch.Locker) redlatch.Locker {
-	c.until("a lease of a free lock and its release", func() bool {
-		return c.releaseErr(c.taken(l)) == nil
+func (e *env) release(lease *redlatch.Lease) {
+	e.Helper()
+	e.must(lease.Release(e.ctx), fmt.Sprintf("releasing %q", lease.Name()))
+}
+
+func (e *env) wantHeld(l redlatch.Locker) {
+	e.Helper()
+	_, err := l.TryLock(e.ctx)
+	e.wantError(err, redlatch.ErrNotAcquired, fmt.Sprintf("TryLock of %q while it is held", l.Name()))
+}
+
+// lockAfter acquires l, and checks that the previous holder's lease has ended by then.
+func (e *env) lockAfter(previous *redlatch.Lease, l redlatch.Locker) {
+	e.Helper()
+	e.lock(l)
+	if previous.Context().Err() == nil {
+		e.Fatalf("%q has two holders", l.Name())
+	}
+}
+
+// enqueue calls Lock in a new goroutine, and returns once it is waiting. The goroutine then keeps the lock.
+func (e *env) enqueue(p *process, l redlatch.Locker) (acquired <-chan error) {
+	e.Helper()
+	before := p.count(observe.Waiting)
+	acquired = async(func() error {
+		_, err := l.Lock(e.ctx)
+		return err
 	})
-	c.nowhere()
-	return l
+	e.waitFor("Lock to start waiting", func() bool { return p.count(observe.Waiting) > before || len(acquired) > 0 })
+	if len(acquired) > 0 {
+		e.Fatalf("Lock of %q returned %v while the lock was held", l.Name(), <-acquired)
+	}
+	return acquired
 }
 
-// nowhere returns when a released lock is held on no node any more, and the clients
-// have all their answers and no connection that a fault has broken unseen.
-func (c *trial) nowhere() {
-	for i, n := range c.nodes {
-		c.until(fmt.Sprintf("the end of the hold on node %d", i), func() bool {
-			return !c.holdOn(n)
-		})
-		c.until(fmt.Sprintf("a client of node %d whose connections all work", i), func() bool {
-			return c.works(n.s)
-		})
+// contend has three processes with two goroutines each call work under a lock, until each goroutine has had
+// ten turns and some have had to wait.
+func (e *env) contend(lockOf func(p *process, goroutine int) redlatch.Locker, work func(*redlatch.Lease) error) {
+	e.Helper()
+	var processes []*process
+	var locks []redlatch.Locker
+	for range 3 {
+		p := e.newProcess(redlatch.Options{})
+		processes = append(processes, p)
+		locks = append(locks, lockOf(p, 0), lockOf(p, 1))
 	}
-}
+	hasWaited := func(p *process) bool { return p.count(observe.Waiting) > 0 }
 
-// works makes some calls at the same time and reports whether they all had answers.
-func (c *trial) works(s core.Scripter) bool {
-	ctx, cancel := context.WithTimeout(c.ctx, callTime())
-	defer cancel()
-	caller := c.on(s)
-	var results []<-chan answer
-	for range 8 {
-		results = append(results, caller.start(ctx, caller.ways("return {1}")[0], []string{c.prefix}, nil))
-	}
-	ok := true
-	for _, result := range results {
-		got := wait(c, result, callTime()+c.overrun, "the return of a call")
-		ok = ok && got.err == nil
-	}
-	return ok
-}
-
-// wipe deletes the holds of the case, as an operator might, and leaves the lines.
-func (c *trial) wipe() {
-	for _, n := range c.nodes {
-		var doomed []string
-		for _, k := range c.keysOf(n) {
-			if k.isHold() {
-				doomed = append(doomed, c.prefix+k.name)
+	err := concurrently(len(locks), func(i int) error {
+		for turn := 0; turn < 10 || !slices.ContainsFunc(processes, hasWaited); turn++ {
+			lease, err := locks[i].Lock(e.ctx)
+			if err != nil {
+				return err
+			}
+			if err := cmp.Or(work(lease), lease.Release(e.ctx)); err != nil {
+				return err
 			}
 		}
-		if len(doomed) > 0 { // or the holder has found out, and has given up what was left
-			c.on(n.side).mustEval("return {redis.call('DEL', unpack(KEYS))}", doomed, nil)
+		return nil
+	})
+	e.must(err, "under contention")
+}
+
+// occupy adds weight to inUse for a short time, and returns an error if that exceeds the limit.
+func occupy(inUse *atomic.Int64, weight, limit int64) error {
+	total := inUse.Add(weight)
+	defer inUse.Add(-weight)
+	time.Sleep(2 * time.Millisecond)
+	if total > limit {
+		return errors.New("the lock has too many holders")
+	}
+	return nil
+}
+
+func testMutex(e *env) {
+	var holders, lastToken atomic.Int64
+	mutex := func(p *process, _ int) redlatch.Locker { return p.Mutex("mutex") }
+	e.contend(mutex, func(lease *redlatch.Lease) error {
+		if err := occupy(&holders, 1, 1); err != nil {
+			return err
 		}
+		if last := lastToken.Swap(lease.Token()); last >= lease.Token() {
+			return fmt.Errorf("the token %d followed %d", lease.Token(), last)
+		}
+		return nil
+	})
+}
+
+func testRWMutex(e *env) {
+	first, second := e.newProcess(redlatch.Options{}), e.newProcess(redlatch.Options{})
+	e.lock(first.RWMutex("shared").RLocker())
+	e.lock(second.RWMutex("shared").RLocker())
+
+	readerOrWriter := func(p *process, goroutine int) redlatch.Locker {
+		if goroutine == 0 {
+			return p.RWMutex("rw").RLocker()
+		}
+		return p.RWMutex("rw")
+	}
+	const writerWeight = 100 // more than all readers together
+	var inUse atomic.Int64
+	e.contend(readerOrWriter, func(lease *redlatch.Lease) error {
+		if isReader := lease.Token() == 0; isReader {
+			return occupy(&inUse, 1, writerWeight)
+		}
+		return occupy(&inUse, writerWeight, writerWeight)
+	})
+}
+
+func testSemaphore(e *env) {
+	const limit = 2
+	permit := func(p *process, _ int) redlatch.Locker { return e.semaphore(p, limit).Locker() }
+	var inUse atomic.Int64
+	e.contend(permit, func(*redlatch.Lease) error { return occupy(&inUse, 1, limit) })
+
+	last := permit(e.newProcess(redlatch.Options{}), 0)
+	for range limit {
+		e.lock(last)
+	}
+	e.wantHeld(last)
+}
+
+func testSeveralPermits(e *env) {
+	first, second := e.newProcess(redlatch.Options{}), e.newProcess(redlatch.Options{})
+	permits := func(p *process, n int) redlatch.Locker {
+		l, err := e.semaphore(p, 5).LockerN(n)
+		e.must(err, "LockerN")
+		return l
+	}
+
+	three := e.lock(permits(first, 3))
+	four := e.enqueue(second, permits(second, 4))
+	e.wantHeld(permits(first, 1)) // it would fit, but the larger request came first
+
+	e.release(three)
+	e.must(receive(e, "four permits", four), "acquiring four permits")
+	e.wantHeld(permits(first, 2))
+	e.lock(permits(first, 1))
+}
+
+// withoutPolling makes a waiter that can be notified poll less often than a case may last.
+var withoutPolling = redlatch.Options{MinBusyWait: time.Minute, MaxBusyWait: time.Minute}
+
+func testHandOver(e *env) {
+	holder, waiter := e.newProcess(redlatch.Options{}), e.newProcess(withoutPolling)
+	_, canBeNotified := waiter.nodes[0].(core.Subscriber)
+
+	for _, c := range e.conflicts(holder, waiter) {
+		lease := e.lock(c.ours)
+		acquired := e.enqueue(waiter, c.theirs)
+		if canBeNotified {
+			e.waitFor("the waiter to subscribe", func() bool { return waiter.count(observe.Subscribed) >= len(e.addrs) })
+		}
+		e.release(lease)
+		e.must(receive(e, "the waiter to get the lock", acquired), "the waiter's Lock")
+	}
+	if canBeNotified {
+		e.waitFor("a notification", func() bool { return waiter.count(observe.Notified) > 0 })
+	}
+}
+
+func testOwned(e *env) {
+	first, second := e.newProcess(redlatch.Options{}), e.newProcess(redlatch.Options{})
+	here, there := owned.New(first.Client(), "owned"), owned.New(second.Client(), "owned")
+
+	const data = "binary \x00\r\n\xff"
+	record, err := here.Acquire(e.ctx, "alice", longExpiry, []byte(data))
+	e.must(err, "Acquire")
+	e.wantHeld(second.Mutex("owned"))
+
+	var held *owned.HeldError
+	_, err = there.Acquire(e.ctx, "bob", longExpiry, nil)
+	if !errors.As(err, &held) {
+		e.Fatalf("Acquire by another owner: got %v, want an *owned.HeldError", err)
+	}
+	if got := held.Holder; got.Owner != "alice" || string(got.Data) != data || got.Token != record.Token {
+		e.Fatalf("the refusal reports the holder %+v, want %+v", got, record)
+	}
+	e.wantError(there.Release(e.ctx, "bob"), redlatch.ErrNotAcquired, "Release by another owner")
+
+	_, err = there.Renew(e.ctx, "alice", longExpiry)
+	e.must(err, "Renew in another process")
+	e.must(there.Release(e.ctx, "alice"), "Release in another process")
+	if token := e.lock(first.Mutex("owned")).Token(); token <= record.Token {
+		e.Errorf("the token %d followed %d", token, record.Token)
+	}
+}
+
+func testMinReplicas(e *env) {
+	other := e.newProcess(redlatch.Options{})
+	if _, canWait := other.nodes[0].(core.ReplicaWaiter); !canWait {
+		_, err := redlatch.New(&redlatch.Options{MinReplicas: 1}, other.nodes...)
+		e.wantError(err, redlatch.ErrInvalid, "MinReplicas with an adapter that is not a core.ReplicaWaiter")
+		return
+	}
+
+	// WAIT takes a quarter of the timeout.
+	strict := e.newProcess(redlatch.Options{MinReplicas: tooManyReplicas, Timeout: 6 * time.Second})
+	if _, err := strict.Mutex("mutex").TryLock(e.ctx); !failure.HasCode(err, "NOREPLICAS") {
+		e.Fatalf("TryLock without enough replicas: got %v, want NOREPLICAS", err)
+	}
+	e.lock(other.Mutex("mutex"))
+}
+
+func testFixedTTL(e *env) {
+	holder, other := e.newProcess(redlatch.Options{}), e.newProcess(redlatch.Options{})
+	lock := func(name string, ttl time.Duration) *redlatch.Lease {
+		return e.lock(e.mutexWith(holder, name, redlatch.LockOptions{TTL: ttl}))
+	}
+
+	longer := lock("longer", shortExpiry)
+	e.must(longer.Extend(e.ctx, longExpiry), "Extend to a longer TTL")
+	unchanged := lock("unchanged", shortExpiry)
+
+	shorter := lock("shorter", longExpiry)
+	e.must(shorter.Extend(e.ctx, shortExpiry), "Extend to a shorter TTL")
+
+	e.lockAfter(unchanged, other.Mutex("unchanged"))
+	e.wantError(context.Cause(unchanged.Context()), redlatch.ErrExpired, "the cause of an expired lease")
+	e.lockAfter(shorter, other.Mutex("shorter"))
+
+	e.wantHeld(other.Mutex("longer")) // its first TTL has passed by now
+	e.release(longer)
+}
+
+func testExpiryPerLock(e *env) {
+	holder, other := e.newProxiedProcess(redlatch.Options{}), e.newProcess(redlatch.Options{})
+	long := e.lock(holder.Mutex("long"))
+	short := e.lock(e.mutexWith(holder, "short", redlatch.LockOptions{Expiry: shortExpiry}))
+
+	holder.onEachProxy(func(p *proxy.Proxy) { p.Stall(proxy.Both) })
+	e.lockAfter(short, other.Mutex("short"))
+	e.wantError(context.Cause(short.Context()), redlatch.ErrLost, "the cause of a lease that was cut off")
+
+	e.wantHeld(other.Mutex("long"))
+	e.must(long.Context().Err(), "the lease with the provider's Expiry")
+}
+
+func testMinimumHold(e *env) {
+	holder, other := e.newProcess(redlatch.Options{Expiry: shortExpiry}), e.newProcess(redlatch.Options{})
+	const minimum = shortExpiry + time.Second
+
+	start := time.Now()
+	lease := e.lock(holder.Mutex("mutex"))
+	e.must(lease.HoldAtLeast(e.ctx, minimum), "HoldAtLeast")
+	e.release(lease)
+	e.must(holder.Close(), "Close")
+
+	e.lock(other.Mutex("mutex"))
+	if held := time.Since(start); held < minimum {
+		e.Errorf("another process got the lock after %v, within the minimum hold time of %v", held, minimum)
+	}
+}
+
+func testExtension(e *env) {
+	holder := e.newProcess(redlatch.Options{Expiry: shortExpiry, ExtensionCadence: shortExpiry / 10})
+	conflicts := e.conflicts(holder, e.newProcess(redlatch.Options{}))
+	var leases []*redlatch.Lease
+	for _, c := range conflicts {
+		leases = append(leases, e.lock(c.ours))
+	}
+
+	time.Sleep(shortExpiry + shortExpiry/4)
+	for i, c := range conflicts {
+		e.wantHeld(c.theirs)
+		e.release(leases[i])
 	}
 }

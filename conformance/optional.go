@@ -1,0 +1,291 @@
+package conformance
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/redlatch/redlatch/core"
+	"github.com/redlatch/redlatch/internal/failure"
+	"github.com/redlatch/redlatch/internal/proxy"
+)
+
+var optionalCases = []testCase{
+	{"Pipeliner/RouteNamesTheServer", testRouteNamesTheServer,
+		`keys with the same route are on the same server, and a client with one server returns "" and true`},
+	{"Pipeliner/RouteDoesNotBlock", testRouteDoesNotBlock,
+		"Route must not block"},
+	{"Pipeliner/RepliesInOrder", testRepliesInOrder,
+		"a pipeline returns a reply for each call, in order, and an error reply is that call's reply"},
+	{"Pipeliner/OneRoundTrip", testOneRoundTrip,
+		"a pipeline sends its calls in one round trip"},
+	{"Pipeliner/BrokenConnection", testBrokenPipeline,
+		"a failure other than an error reply is returned as the error of the whole pipeline"},
+
+	{"ReplicaWaiter/SameConnection", testWaitUsesTheSameConnection,
+		`"WAIT replicas timeout" follows the calls on the same connection`},
+	{"ReplicaWaiter/CountsReplicas", testWaitCountsReplicas,
+		"PipelineAndWait returns the number of replicas that have acknowledged the calls"},
+	{"ReplicaWaiter/OtherCallsProceed", testOtherCallsProceedDuringWait,
+		"WAIT blocks its connection, so nothing else may be using that connection meanwhile"},
+
+	{"Refresher/DoesNotBlock", testRefreshDoesNotBlock,
+		"Refresh may be called often, and must not block"},
+	{"Checker/AcceptsWithoutContact", testCheckAcceptsWithoutContact,
+		"Check accepts a suitable client, and must not contact the server"},
+	{"Addresser/NamesTheServer", testAddrNamesTheServer,
+		`Addr returns the deployment's address or "", and must not block`},
+}
+
+// A pipeline is Pipeline or PipelineAndWait, which follow the same rules.
+type pipeline struct {
+	name string
+	send func(context.Context, []core.Call) ([]any, error)
+}
+
+func pipelinesOf(s core.Scripter) (pipelines []pipeline) {
+	if pipeliner, ok := s.(core.Pipeliner); ok {
+		pipelines = append(pipelines, pipeline{"Pipeline", pipeliner.Pipeline})
+	}
+	if waiter, ok := s.(core.ReplicaWaiter); ok {
+		send := func(ctx context.Context, calls []core.Call) ([]any, error) {
+			replies, _, err := waiter.PipelineAndWait(ctx, calls, 0, time.Second) // 0 replicas need no waiting
+			return replies, err
+		}
+		pipelines = append(pipelines, pipeline{"PipelineAndWait", send})
+	}
+	return pipelines
+}
+
+// requirePipelines is like pipelinesOf, but skips the case if there are none.
+func (e *env) requirePipelines(s core.Scripter) []pipeline {
+	pipelines := pipelinesOf(s)
+	if len(pipelines) == 0 {
+		e.Skip("the adapter is neither a core.Pipeliner nor a core.ReplicaWaiter")
+	}
+	return pipelines
+}
+
+// mustNotBlock calls f while the server behind p hangs. A method that waits for the server then takes at
+// least a client's timeout.
+func (e *env) mustNotBlock(p *proxy.Proxy, method string, f func() error) {
+	e.Helper()
+	const limit = 2 * time.Second
+	p.Stall(proxy.Both)
+	select {
+	case err := <-async(f):
+		e.must(err, method+" while the server hangs")
+	case <-time.After(limit):
+		e.Fatalf("%s blocked for %v while the server hung", method, limit)
+	}
+}
+
+func testRouteNamesTheServer(e *env) {
+	s := e.connect()
+	pipeliner := implements[core.Pipeliner](e, s)
+
+	servers := map[string]string{} // by route
+	for i := range 16 {
+		key := e.prefix() + strconv.Itoa(i)
+		server := e.info(s, key, "server")["run_id"]
+		route, ok := pipeliner.Route(key)
+		if e.opts.Discovers == "" && (route != "" || !ok) {
+			e.Fatalf("Route(%q) = %q, %v for a client with one server", key, route, ok)
+		}
+		if other, seen := servers[route]; ok && seen && other != server {
+			e.Fatalf("the route %q leads to two servers", route)
+		}
+		servers[route] = server
+	}
+}
+
+func testRouteDoesNotBlock(e *env) {
+	s, p := e.connectThroughProxy(e.addrs[0])
+	pipeliner := implements[core.Pipeliner](e, s)
+	e.mustNotBlock(p, "Route", func() error {
+		pipeliner.Route(e.key("k"))
+		return nil
+	})
+}
+
+func testRepliesInOrder(e *env) {
+	const errorReply = "CUSTOM this call fails"
+	for _, pipeline := range e.requirePipelines(e.connect()) {
+		calls := []core.Call{
+			e.script(`return redis.error_reply(ARGV[1])`, errorReply),
+			byDigest(e.uncachedScript("")),
+		}
+		for i := range 40 {
+			calls = append(calls, e.script(`return tonumber(ARGV[1])`, strconv.Itoa(i)))
+		}
+
+		replies, err := pipeline.send(e.ctx, calls)
+		if err != nil || len(replies) != len(calls) {
+			e.Fatalf("%s of %d calls: got %d replies and the error %v", pipeline.name, len(calls), len(replies), err)
+		}
+		if err, _ := replies[0].(error); failure.Reply(err) != errorReply {
+			e.Errorf("%s: reply 0 is %#v, want the error %q", pipeline.name, replies[0], errorReply)
+		}
+		if err, _ := replies[1].(error); !errors.Is(err, core.ErrNoScript) {
+			e.Errorf("%s: reply 1 is %#v, want core.ErrNoScript", pipeline.name, replies[1])
+		}
+		for i, reply := range replies[2:] {
+			e.must(checkReply(reply, nil, int64(i)), fmt.Sprintf("%s: reply %d", pipeline.name, i+2))
+		}
+	}
+}
+
+func testOneRoundTrip(e *env) {
+	s, p := e.connectThroughProxy(e.addrs[0])
+	implements[core.Pipeliner](e, s)
+
+	// A client that waits for a reply between two calls sends them in separate writes. That is also possible
+	// for a client that does not wait, so require only that some of them arrive together.
+	calls := slices.Repeat([]core.Call{e.script(`return 1`)}, 20)
+	for _, pipeline := range pipelinesOf(s) {
+		before := p.Stats().Marked
+		_, err := pipeline.send(e.ctx, calls)
+		e.must(err, pipeline.name)
+		if writes := p.Stats().Marked - before; writes >= len(calls) {
+			e.Errorf("%s sent %d calls in %d separate writes", pipeline.name, len(calls), writes)
+		}
+	}
+}
+
+func testBrokenPipeline(e *env) {
+	s, p := e.connectThroughProxy(e.addrs[0])
+	p.EndAt(true)
+	for _, pipeline := range e.requirePipelines(s) {
+		replies, err := pipeline.send(e.ctx, []core.Call{e.script(`return 1`), e.script(`return 2`)})
+		if err == nil {
+			e.Errorf("%s on a connection that the server closed: got the replies %v and no error", pipeline.name, replies)
+		}
+	}
+}
+
+// tooManyReplicas is more replicas than any deployment has.
+const tooManyReplicas = 1000
+
+// write returns a call that sets key, and so has to be replicated.
+func write(key string) core.Call {
+	return core.Call{Command: "EVAL", Script: `redis.call('SET', KEYS[1], 1, 'EX', 60); return 1`, Keys: []string{key}}
+}
+
+func testWaitUsesTheSameConnection(e *env) {
+	s, p := e.connectThroughProxy(e.addrs[0])
+	waiter := implements[core.ReplicaWaiter](e, s)
+	e.fillPool(s, p)
+
+	call := write(e.key("replicated"))
+	_, _, err := waiter.PipelineAndWait(e.ctx, []core.Call{call}, 7, 25*time.Millisecond)
+	e.must(err, "PipelineAndWait")
+
+	for _, commands := range recordedCommands(p) {
+		i := slices.IndexFunc(commands, func(command []string) bool { return slices.Contains(command, call.Keys[0]) })
+		if i >= 0 && i+1 < len(commands) && slices.Equal(commands[i+1], []string{"WAIT", "7", "25"}) {
+			return
+		}
+	}
+	e.Error("no connection carried the call followed by WAIT 7 25")
+}
+
+var replicaOffset = regexp.MustCompile(`,offset=(\d+)`)
+
+// testWaitCountsReplicas needs no proxy, so it also runs on Sentinel and Cluster deployments.
+func testWaitCountsReplicas(e *env) {
+	s := e.connect()
+	waiter := implements[core.ReplicaWaiter](e, s)
+
+	_, acknowledged, err := waiter.PipelineAndWait(e.ctx, []core.Call{write(e.key("k"))}, tooManyReplicas, time.Millisecond)
+	e.must(err, "PipelineAndWait with too few replicas")
+	if replicas := len(e.replicaOffsets(s, e.key("k"))); acknowledged > replicas {
+		e.Fatalf("PipelineAndWait reported %d acknowledgements, but the server has %d replicas", acknowledged, replicas)
+	}
+
+	// Replicas report their progress once a second, or when WAIT asks for it. A WAIT on another connection or
+	// server has no write to wait for, so it returns without asking.
+	for i := range 16 {
+		key := e.prefix() + strconv.Itoa(i)
+		replicas := len(e.replicaOffsets(s, key))
+		before, _ := strconv.Atoi(e.info(s, key, "replication")["master_repl_offset"])
+
+		_, acknowledged, err := waiter.PipelineAndWait(e.ctx, []core.Call{write(key)}, replicas, 2*time.Second)
+		e.must(err, "PipelineAndWait")
+		offsets := e.replicaOffsets(s, key)
+		upToDate := len(slices.DeleteFunc(offsets, func(offset int) bool { return offset <= before }))
+		if acknowledged < replicas || acknowledged > upToDate {
+			e.Fatalf("PipelineAndWait reported %d acknowledgements; the server has %d replicas, and %d have confirmed "+
+				"the write", acknowledged, replicas, upToDate)
+		}
+	}
+}
+
+// replicaOffsets returns how much of the replication stream each replica of key's server has confirmed.
+func (e *env) replicaOffsets(s core.Scripter, key string) (offsets []int) {
+	for _, value := range e.info(s, key, "replication") {
+		if match := replicaOffset.FindStringSubmatch(value); match != nil && strings.Contains(value, "state=online") {
+			offset, _ := strconv.Atoi(match[1])
+			offsets = append(offsets, offset)
+		}
+	}
+	return offsets
+}
+
+// testOtherCallsProceedDuringWait uses calls through the same Scripter in place of the application's commands.
+func testOtherCallsProceedDuringWait(e *env) {
+	s := e.connect()
+	waiter := implements[core.ReplicaWaiter](e, s)
+	exists := e.script(`return redis.call('EXISTS', KEYS[1])`)
+	e.mustSend(s, exists)
+
+	const timeout = 2500 * time.Millisecond // below the read timeout of common clients
+	start := time.Now()
+	waited := async(func() error {
+		_, _, err := waiter.PipelineAndWait(e.ctx, []core.Call{write(exists.Keys[0])}, tooManyReplicas, timeout)
+		return err
+	})
+
+	e.waitFor("the write that precedes WAIT", func() bool { return e.mustSend(s, exists) == int64(1) })
+	for range 16 { // a client may spread its commands over several shared connections
+		e.mustSend(s, exists)
+	}
+	if time.Since(start) >= timeout {
+		e.Errorf("other calls took as long as a WAIT of %v", timeout)
+	}
+	e.must(receive(e, "PipelineAndWait to return", waited), "PipelineAndWait")
+}
+
+func testRefreshDoesNotBlock(e *env) {
+	s, p := e.connectThroughProxy(e.addrs[0])
+	refresher := implements[core.Refresher](e, s)
+	e.mustNotBlock(p, "Refresh", func() error {
+		for range 100 {
+			refresher.Refresh()
+		}
+		return nil
+	})
+
+	p.Resume()
+	e.mustSend(s, e.script(`return 1`))
+}
+
+func testCheckAcceptsWithoutContact(e *env) {
+	s, p := e.connectThroughProxy(e.addrs[0])
+	e.mustNotBlock(p, "Check", implements[core.Checker](e, s).Check)
+}
+
+func testAddrNamesTheServer(e *env) {
+	s, p := e.connectThroughProxy(e.addrs[0])
+	addresser := implements[core.Addresser](e, s)
+	e.mustNotBlock(p, "Addr", func() error {
+		if addr := addresser.Addr(); addr != "" && !strings.Contains(addr, p.Addr()) {
+			return fmt.Errorf("got %q, want %q", addr, p.Addr())
+		}
+		return nil
+	})
+}

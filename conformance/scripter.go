@@ -1,0 +1,344 @@
+package conformance
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"reflect"
+	"slices"
+	"strconv"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/redlatch/redlatch/core"
+	"github.com/redlatch/redlatch/internal/failure"
+	"github.com/redlatch/redlatch/internal/proxy"
+)
+
+var scripterCases = []testCase{
+	{"Scripter/SendsOneCommand", testSendsOneCommand,
+		"Eval sends one EVAL and EvalSha sends one EVALSHA; a client's script helper does more than that"},
+	{"Scripter/ReachesThePrimary", testReachesThePrimary,
+		"a call goes to the primary that serves its first key, whichever method sends it"},
+	{"Scripter/ConcurrentCalls", testConcurrentCalls,
+		"a Scripter is safe for concurrent use"},
+	{"Scripter/BinaryData", testBinaryData,
+		"keys and arguments are sent byte for byte"},
+	{"Scripter/SlicesAreNotModified", testSlicesAreNotModified,
+		"the slices of keys and arguments must not be modified, or appended to"},
+	{"Scripter/ReplyTypes", testReplyTypes,
+		"a reply is an int64, a string or []byte, or a []any of replies"},
+	{"Scripter/RepliesAreNotReused", testRepliesAreNotReused,
+		"a reply belongs to the caller"},
+	{"Scripter/ErrorReplies", testErrorReplies,
+		"an error reply stays in the error chain with the server's text, starting with its code"},
+	{"Scripter/NetworkErrors", testNetworkErrors,
+		"a network error stays in the error chain, and does not mean that the client is closed"},
+	{"Scripter/NoScript", testNoScript,
+		"NOSCRIPT is reported as core.ErrNoScript, and Eval makes the server cache the script"},
+	{"Scripter/ClosedClient", testClosedClient,
+		"a closed client is reported as core.ErrClosed; dial must close its client in t.Cleanup"},
+	{"Scripter/ExhaustedPool", testExhaustedPool,
+		"a call either waits for a free connection or fails with core.ErrPoolExhausted"},
+	{"Scripter/PassesTheContext", testPassesTheContext,
+		"the context is passed to the client"},
+	{"Scripter/HungServer", testHungServer,
+		"a call may outlive its context, but must return eventually; see Options.MaxOverrun"},
+}
+
+// A method is one of the ways to send a call through an adapter. The rules for keys, replies and errors are
+// the same for all of them.
+type method struct {
+	name string
+	send func(context.Context, core.Call) (any, error)
+}
+
+func methodsOf(s core.Scripter) []method {
+	methods := []method{{"Eval or EvalSha", func(ctx context.Context, call core.Call) (any, error) {
+		return send(ctx, s, call)
+	}}}
+	for _, p := range pipelinesOf(s) {
+		methods = append(methods, method{p.name, func(ctx context.Context, call core.Call) (any, error) {
+			replies, err := p.send(ctx, []core.Call{call})
+			if err != nil {
+				return nil, err
+			}
+			if len(replies) != 1 {
+				return nil, fmt.Errorf("%d replies for one call", len(replies))
+			}
+			if err, isError := replies[0].(error); isError {
+				return nil, err
+			}
+			return replies[0], nil
+		}})
+	}
+	return methods
+}
+
+// wantReply sends a call and ends the case unless it gets the wanted reply.
+func (e *env) wantReply(m method, call core.Call, want any) {
+	e.Helper()
+	got, err := m.send(e.ctx, call)
+	e.must(checkReply(got, err, want), fmt.Sprintf("%s of %.60q", m.name, call.Script))
+}
+
+// uncachedScript returns a call that replies 1, and whose script no server has seen.
+func (e *env) uncachedScript(name string) core.Call { return e.script("return 1 -- " + e.id + name) }
+
+func testSendsOneCommand(e *env) {
+	s, p := e.connectThroughProxy(e.addrs[0])
+	eval := e.uncachedScript("")
+	evalSha := byDigest(eval)
+	_, _ = send(e.ctx, s, evalSha) // NOSCRIPT
+	e.mustSend(s, eval)
+
+	var got [][]string
+	for _, command := range slices.Concat(recordedCommands(p)...) {
+		if strings.Contains(strings.Join(command, " "), e.id) {
+			got = append(got, command)
+		}
+	}
+	slices.SortFunc(got, slices.Compare)
+	want := [][]string{{"EVAL", eval.Script, "1", eval.Keys[0]}, {"EVALSHA", evalSha.Script, "1", eval.Keys[0]}}
+	if !reflect.DeepEqual(got, want) {
+		e.Errorf("the server received %q, want %q", got, want)
+	}
+}
+
+func testReachesThePrimary(e *env) {
+	const increment = `local n = redis.call('INCR', KEYS[1]); redis.call('EXPIRE', KEYS[1], 60); return n`
+	methods := slices.Concat(methodsOf(e.connect()), methodsOf(e.connect()))
+
+	for i := range 16 { // enough to reach every primary of a small cluster
+		call := core.Call{Command: "EVAL", Script: increment, Keys: []string{e.prefix() + strconv.Itoa(i)}}
+		for earlierCalls, m := range methods {
+			e.wantReply(m, call, int64(earlierCalls+1))
+		}
+	}
+}
+
+func testConcurrentCalls(e *env) {
+	methods := methodsOf(e.connect())
+	err := concurrently(16, func(caller int) error {
+		m := methods[caller%len(methods)]
+		for i := range 20 {
+			want := fmt.Sprintf("caller %d, call %d", caller, i)
+			got, err := m.send(e.ctx, e.script(`return ARGV[1]`, want))
+			if errors.Is(err, core.ErrPoolExhausted) {
+				continue
+			}
+			if err := checkReply(got, err, want); err != nil {
+				return fmt.Errorf("%s: %w", m.name, err)
+			}
+		}
+		return nil
+	})
+	e.must(err, "concurrent calls")
+}
+
+func testBinaryData(e *env) {
+	var everyByte []byte
+	for b := range 256 {
+		everyByte = append(everyByte, byte(b))
+	}
+	values := []string{"", " a b ", "\r\n", "007", "1e3", "%s", "ü", string(everyByte), strings.Repeat("x", 1<<18)}
+	for i := range 1000 {
+		values = append(values, strconv.Itoa(i))
+	}
+
+	// The digests keep an adapter from hiding an encoding by undoing it in the reply.
+	const digests = `return {redis.sha1hex(table.concat(KEYS, '|')), redis.sha1hex(table.concat(ARGV, '|')), #ARGV}`
+	digest := func(words []string) string { return byDigest(e.script(strings.Join(words, "|"))).Script }
+
+	call := e.script(digests, values...)
+	call.Keys = []string{e.key(" a b"), e.key("\r\n"), e.key(string(everyByte))}
+	for _, m := range methodsOf(e.connect()) {
+		e.wantReply(m, call, []any{digest(call.Keys), digest(values), int64(len(values))})
+		e.wantReply(m, e.script(`return #ARGV`), int64(0))
+		e.wantReply(m, e.script(`return ARGV[1]`, string(everyByte)), string(everyByte))
+	}
+}
+
+func testSlicesAreNotModified(e *env) {
+	for _, m := range methodsOf(e.connect()) {
+		keys := []string{e.key("b"), e.key("a"), "spare", "spare", "spare", "spare"}
+		args := []string{"b", "a", "spare", "spare", "spare", "spare"}
+		before := slices.Concat(keys, args)
+
+		e.wantReply(m, core.Call{Command: "EVAL", Script: `return 1`, Keys: keys[:2], Args: args[:2]}, int64(1))
+		if after := slices.Concat(keys, args); !slices.Equal(after, before) {
+			e.Errorf("%s changed the slices from %q to %q", m.name, before, after)
+		}
+	}
+}
+
+func testReplyTypes(e *env) {
+	replies := map[string]any{
+		`0`:                        int64(0),
+		`-1`:                       int64(-1),
+		`9007199254740991`:         int64(1<<53 - 1), // fencing tokens come close to this
+		`''`:                       "",
+		`'12'`:                     "12",
+		`{}`:                       []any{},
+		`{1, '2', {3, {'4'}, {}}}`: []any{int64(1), "2", []any{int64(3), []any{"4"}, []any{}}},
+	}
+	for _, m := range methodsOf(e.connect()) {
+		for expression, want := range replies {
+			e.wantReply(m, e.script("return "+expression), want)
+		}
+	}
+}
+
+func testRepliesAreNotReused(e *env) {
+	const echo = `return {ARGV[1], {ARGV[1]}}`
+	for _, m := range methodsOf(e.connect()) {
+		kept, err := m.send(e.ctx, e.script(echo, "first"))
+		for range 10 {
+			e.wantReply(m, e.script(echo, "later"), []any{"later", []any{"later"}})
+		}
+		e.must(checkReply(kept, err, []any{"first", []any{"first"}}), "an earlier reply of "+m.name)
+	}
+}
+
+func testErrorReplies(e *env) {
+	replies := []string{"ERR something is wrong", "BUSY a slow script", "CUSTOM this is no NOSCRIPT error"}
+	for _, m := range methodsOf(e.connect()) {
+		for _, want := range replies {
+			_, err := m.send(e.ctx, e.script(`return redis.error_reply(ARGV[1])`, want))
+			if got := failure.Reply(err); got != want {
+				e.Errorf("%s: got the error %v with the reply %q in its chain, want %q", m.name, err, got, want)
+			}
+			if errors.Is(err, core.ErrNoScript) || errors.Is(err, core.ErrClosed) {
+				e.Errorf("%s: the reply %q was mistaken for another error: %v", m.name, want, err)
+			}
+		}
+	}
+}
+
+func testNetworkErrors(e *env) {
+	s, p := e.connectThroughProxy(e.addrs[0])
+	p.EndAt(true)
+	for _, m := range methodsOf(s) {
+		_, err := m.send(e.ctx, e.script(`return 1`))
+		isNetworkError := errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) || errors.As(err, new(*net.OpError))
+		if !isNetworkError || errors.Is(err, core.ErrClosed) {
+			e.Errorf("%s on a connection that the server closed: got %v, want io.EOF or a *net.OpError in the "+
+				"chain, and no core.ErrClosed", m.name, err)
+		}
+	}
+}
+
+func testNoScript(e *env) {
+	for _, m := range methodsOf(e.connect()) {
+		call := e.uncachedScript(m.name)
+		_, err := m.send(e.ctx, byDigest(call))
+		e.wantError(err, core.ErrNoScript, m.name+" of an unknown digest")
+
+		// Another case may flush the cache between the two calls.
+		e.waitFor("EVALSHA to find the script of an earlier EVAL", func() bool {
+			e.wantReply(m, call, int64(1))
+			reply, err := m.send(e.ctx, byDigest(call))
+			return checkReply(reply, err, int64(1)) == nil
+		})
+	}
+}
+
+func testClosedClient(e *env) {
+	var s core.Scripter
+	e.t.Run("OpenAndClose", func(t *testing.T) { // the client is closed when this subtest ends
+		s = e.dial(t, e.addrs[0])
+		_, _ = send(e.ctx, s, e.script(`return 1`))
+	})
+	if s == nil {
+		e.Skip("the subtest that opens the client did not run")
+	}
+
+	for _, m := range methodsOf(s) {
+		_, err := m.send(e.ctx, e.script(`return 1`))
+		e.wantError(err, core.ErrClosed, m.name+" on a closed client")
+	}
+}
+
+func testExhaustedPool(e *env) {
+	s, p := e.connectThroughProxy(e.addrs[0])
+	p.Delay(50 * time.Millisecond) // keeps the connections busy
+	methods := methodsOf(s)
+
+	err := concurrently(24, func(i int) error {
+		_, err := methods[i%len(methods)].send(e.ctx, e.script(`return 1`))
+		if errors.Is(err, core.ErrPoolExhausted) {
+			return nil
+		}
+		return err
+	})
+	e.must(err, "a call while all connections are busy")
+}
+
+// A watchedContext records whether anything has looked at it.
+type watchedContext struct {
+	context.Context
+	used atomic.Bool
+}
+
+func (c *watchedContext) Deadline() (time.Time, bool) { return c.use().Deadline() }
+func (c *watchedContext) Done() <-chan struct{}       { return c.use().Done() }
+func (c *watchedContext) Err() error                  { return c.use().Err() }
+func (c *watchedContext) Value(key any) any           { return c.use().Value(key) }
+
+func (c *watchedContext) use() context.Context {
+	c.used.Store(true)
+	return c.Context
+}
+
+func testPassesTheContext(e *env) {
+	for _, m := range methodsOf(e.connect()) {
+		ctx := &watchedContext{Context: e.ctx}
+		_, err := m.send(ctx, e.script(`return 1`))
+		e.must(err, m.name)
+		if !ctx.used.Load() {
+			e.Errorf("%s never used its context", m.name)
+		}
+	}
+}
+
+func testHungServer(e *env) {
+	s, p := e.connectThroughProxy(e.addrs[0])
+	e.mustSend(s, e.script(`return 1`))
+	methods := methodsOf(s)
+	p.Stall(proxy.Replies)
+
+	const timeout = 100 * time.Millisecond
+	ctx, cancel := context.WithTimeout(e.ctx, timeout)
+	defer cancel()
+	returned := async(func() error {
+		return concurrently(len(methods), func(i int) error {
+			if reply, err := methods[i].send(ctx, e.script(`return 'late'`)); err == nil {
+				return fmt.Errorf("%s returned %#v, although no reply arrived", methods[i].name, reply)
+			}
+			return nil
+		})
+	})
+	select {
+	case err := <-returned:
+		e.must(err, "calling a hung server")
+	case <-time.After(timeout + e.opts.MaxOverrun):
+		e.Fatalf("a call had not returned %v after its deadline", e.opts.MaxOverrun)
+	}
+
+	// The late replies must not be taken for those of other calls. Connections that the client has given up
+	// may still cause errors.
+	p.Resume()
+	for _, m := range methods {
+		e.waitFor("a call to succeed after the server has recovered", func() bool {
+			reply, err := m.send(e.ctx, e.script(`return 'current'`))
+			if err == nil {
+				e.must(checkReply(reply, nil, "current"), m.name+" after a call had timed out")
+			}
+			return err == nil
+		})
+	}
+}
