@@ -8,9 +8,8 @@ import (
 	"github.com/redlatch/redlatch/tests/sim"
 )
 
-// Bubble runs body in virtual time, with a cluster. Once body has returned, what it left
-// under way, such as calls of clients that were killed, has a minute to end by itself: a
-// goroutine that is left after that fails the test.
+// Bubble runs body in virtual time, with a simulated cluster. Afterwards, calls that are still in flight have a
+// minute to end. A goroutine that is left after that fails the test.
 func Bubble(t *testing.T, config sim.Config, body func(t *testing.T, c *sim.Cluster, stats *sim.Stats)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {

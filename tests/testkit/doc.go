@@ -1,4 +1,3 @@
-// Package testkit has what the test packages of this module share and what needs no
-// server: a simulated cluster in virtual time. What they share
-// on servers is in package clients.
+// Package testkit has the helpers that several test packages share and that need no Redis server. Those that do
+// are in package clients.
 package testkit

@@ -2,13 +2,15 @@ package testkit
 
 import "regexp"
 
-// heading finds the names of the files that a script is made of.
-var heading = regexp.MustCompile(`(?m)^-- (\w+)\.lua: `)
+// header matches the first line of each Lua file that a script is assembled from.
+var header = regexp.MustCompile(`(?m)^-- (\w+)\.lua: `)
 
-// Verb returns what a script is for, such as "acquire", by its source; "": it is not the library's.
-func Verb(source string) (verb string) {
-	for _, file := range heading.FindAllStringSubmatch(source, -1) {
-		verb = file[1]
+// Verb returns what a script does, such as "acquire" or "release", which is the name of its last file. It returns
+// "" if source is not one of the library's scripts.
+func Verb(source string) string {
+	files := header.FindAllStringSubmatch(source, -1)
+	if len(files) == 0 {
+		return ""
 	}
-	return verb
+	return files[len(files)-1][1]
 }

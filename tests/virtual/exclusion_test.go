@@ -1,0 +1,320 @@
+package virtual_test
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/redlatch/redlatch"
+	"github.com/redlatch/redlatch/core"
+	"github.com/redlatch/redlatch/internal/keys"
+	"github.com/redlatch/redlatch/internal/tuning"
+	"github.com/redlatch/redlatch/tests/sim"
+)
+
+func TestLockExcludesOthersUntilItIsReleased(t *testing.T) {
+	for name, adapt := range adapters {
+		t.Run(name, func(t *testing.T) {
+			runAllKinds(t, func(w *world, k kind) {
+				a, b := w.newProcessOn(adapt, redlatch.Options{}), w.newProcessOn(adapt, redlatch.Options{})
+				lease := w.lock(k.lock(a))
+				for range 4 {
+					w.wantBusy(k.rival(a))
+					w.wantBusy(k.rival(b))
+					time.Sleep(expiry)
+				}
+				w.wantLive(lease)
+
+				w.release(lease)
+				w.wantEnded(lease, redlatch.ErrReleased)
+				w.wantFree(k.rival(b))
+				w.wantNoKeys()
+			})
+		})
+	}
+}
+
+func TestLockNeedsAMajority(t *testing.T) {
+	for nodes := 1; nodes <= 5; nodes++ {
+		runNamed(t, fmt.Sprint(nodes, " nodes"), nodes, func(w *world) {
+			p := w.newProcess()
+			for taken, n := range w.nodes {
+				if free := nodes - taken; 2*free > nodes {
+					w.wantFree(p.mutex())
+				} else {
+					w.wantBusy(p.mutex())
+				}
+				wantEqual(w, "the attempt has left a holder", n.exists("m"), false)
+				n.plantHolder(mutex, time.Minute)
+			}
+			w.wantBusy(p.mutex())
+		})
+	}
+}
+
+func TestReleaseAffectsOnlyItsOwnAcquisition(t *testing.T) {
+	runAllKinds(t, func(w *world, k kind) {
+		p := w.newProcess()
+		lock := k.lock(p)
+		first := w.lock(lock)
+		w.release(first)
+
+		second := w.lock(lock)
+		w.release(first)
+		w.replay(p.sentCalls("release"))
+		w.wantBusy(k.rival(w.newProcess()))
+		w.release(second)
+	})
+}
+
+// The other library's value starts with our ID, as "worker-12" starts with "worker-1".
+func TestAnotherLibrarysLockIsNeitherExtendedNorReleased(t *testing.T) {
+	runOn1And3(t, func(w *world) {
+		lease := w.lock(w.newProcess().mutex())
+		foreign := w.nodes[0].holders(mutex)[0] + "2"
+		w.doAll("SET", "m", foreign, "PX", "20000")
+
+		time.Sleep(cadence + promptly)
+		w.wantError(lease.Release(w.ctx), redlatch.ErrLost)
+		for _, n := range w.nodes {
+			wantEqual(w, "the holder", n.do("GET", "m"), any(foreign))
+			wantBetween(w, "its TTL", n.ttl("m"), 9*time.Second, 10*time.Second)
+		}
+	})
+}
+
+func TestWaitersQueueBehindAnotherLibrary(t *testing.T) {
+	runOn1And3(t, func(w *world) {
+		w.allowsPersistentKey = true
+		w.doAll("SET", "m", "a lock without a TTL")
+		queue := w.waitInNewProcesses(2, mutex.lock, redlatch.Options{})
+		time.Sleep(time.Minute)
+		w.wantWaiting(queue...)
+		wantBetween(w, "calls per node in a minute", w.calls("acquire")/len(w.nodes), 100, 500)
+		w.doAll("DEL", "m")
+		w.wantServedInOrder(queue, maxPoll+promptly)
+
+		w.doAll("SET", "m", "a lock with a TTL", "PX", "4000")
+		expiresAt := time.Now().Add(4 * time.Second)
+		queue = w.waitInNewProcesses(2, mutex.lock, rarelyPolls)
+		time.Sleep(time.Until(expiresAt) - ms)
+		w.wantWaiting(queue...)
+		w.wantServedInOrder(queue, promptly)
+	})
+}
+
+// This is the documented price of deleting a key: there are two holders until the first one's next extension.
+func TestDeletingTheKeyFreesTheLock(t *testing.T) {
+	runAllKinds(t, func(w *world, k kind) {
+		w.allowsOverlap = true
+		first := w.lock(k.lock(w.newProcess()))
+		next := w.wait(k.rival(w.newProcess()))
+
+		w.doAll("DEL", k.holdersKey)
+		second := next.granted(maxPoll + promptly)
+		wantBetween(w, "time until the first holder notices", w.awaitEnd(first), cadence-time.Second, cadence)
+		w.wantEnded(first, redlatch.ErrLost)
+
+		time.Sleep(expiry)
+		w.release(second)
+	})
+}
+
+func TestReadersShareTheLock(t *testing.T) {
+	runOn1And3(t, func(w *world) {
+		a, b := w.newProcess(), w.newProcess()
+		first, second, third := w.lock(a.reader()), w.lock(a.reader()), w.tryLock(b.reader())
+		wantEqual(w, "a reader's token", first.Token(), 0)
+		wantEqual(w, "a reader's slot", first.Slot(), -1)
+
+		w.release(second, third)
+		w.replay(b.sentCalls("release"))
+		time.Sleep(2 * expiry)
+		w.wantBusy(b.writer())
+		w.release(first)
+
+		lease := w.tryLock(a.writer())
+		w.wantBusy(b.reader())
+		w.release(lease)
+		w.wantFree(b.reader())
+	})
+}
+
+func TestDeadReaderBlocksWritersOnlyForItsOwnExpiry(t *testing.T) {
+	for _, tt := range []struct{ dead, live time.Duration }{
+		{10 * time.Second, 10 * time.Second},
+		{time.Minute, time.Second},
+		{time.Second, time.Minute},
+	} {
+		t.Run(fmt.Sprint(tt.dead, " beside ", tt.live), func(t *testing.T) {
+			runOn1And3(t, func(w *world) {
+				dead := w.newProcessWith(redlatch.Options{Expiry: tt.dead})
+				start := time.Now()
+				w.lock(dead.reader())
+				dead.kill()
+
+				live := w.lock(w.newProcessWith(redlatch.Options{Expiry: tt.live}).reader())
+				time.Sleep(tt.dead / 2)
+				w.release(live)
+
+				next := w.wait(w.newProcessWith(rarelyPolls).writer())
+				w.release(next.granted(tt.dead))
+				wantBetween(w, "the writer's wait", next.returnedAt.Sub(start), tt.dead-ms, tt.dead+2*promptly)
+			})
+		})
+	}
+}
+
+// An expired member stays in the set while another keeps the key alive, but no longer excludes anyone.
+func TestExpiredMemberIsNotExtended(t *testing.T) {
+	runKinds(t, []kind{writer, reader, permit}, func(w *world, k kind) {
+		lease := w.lock(k.lock(w.newProcess()))
+		n := w.nodes[0]
+		n.do("ZADD", k.holdersKey, "1", n.holders(k)[0])
+
+		time.Sleep(cadence + promptly)
+		w.wantEnded(lease, redlatch.ErrLost)
+	}, 1)
+}
+
+func TestServerListedTwiceDoesNotCountTwice(t *testing.T) {
+	run(t, 2, func(w *world) {
+		firstTwice := func(conns []*conn) []core.Scripter {
+			return []core.Scripter{conns[0], struct{ *conn }{conns[0]}, conns[1]}
+		}
+		p := w.newProcessOn(firstTwice, redlatch.Options{})
+		w.nodes[1].crash(sim.KeepAll)
+		if err := w.tryLockError(p.mutex()); err == nil {
+			w.Fatal("one server has counted as a majority of three")
+		}
+
+		// The two distinct servers could form a majority now, but the mistake must not go unnoticed.
+		w.nodes[1].Restart(0)
+		err := w.tryLockError(p.mutex())
+		w.wantError(err, redlatch.ErrInvalid, errNode)
+		w.wantMessage(err, "are the same server")
+	})
+}
+
+func TestDatabasesOfOneServerAreOneNode(t *testing.T) {
+	run(t, 1, func(w *world) {
+		p := w.newProcessOn(func(conns []*conn) []core.Scripter {
+			return []core.Scripter{database{conns[0], 1}, database{conns[0], 2}, database{conns[0], 3}}
+		}, redlatch.Options{})
+		w.wantError(w.tryLockError(p.mutex()), redlatch.ErrInvalid, errNode)
+		w.nodes[0].do("SELECT", "0")
+	})
+}
+
+// The second name of a server is unreachable until the first one's mark would have expired.
+func TestServerListedTwiceIsDetectedWhenItsSecondNameAppearsLate(t *testing.T) {
+	run(t, 3, func(w *world) {
+		var alias *conn
+		p := w.newProcessOn(func(conns []*conn) []core.Scripter {
+			alias = &conn{link: conns[0].link, node: conns[0].node, released: map[string]bool{}}
+			return []core.Scripter{conns[0], conns[1], alias}
+		}, redlatch.Options{})
+		reconnect := alias.inject(anyScript, always, failWith(errRefused))
+
+		lease := w.lock(p.mutex())
+		time.Sleep(3*tuning.MarkTTL + cadence/2)
+		reconnect()
+		time.Sleep(cadence)
+		w.wantError(w.tryLockError(p.Mutex("other")), redlatch.ErrInvalid, errNode)
+		w.release(lease)
+	})
+}
+
+// A mark that took this long may have expired before the other nodes wrote theirs.
+func TestSlowMarkDoesNotCount(t *testing.T) {
+	run(t, 3, func(w *world) {
+		w.longestTTL = 20 * time.Minute
+		p := w.newProcessWith(redlatch.Options{Expiry: 10 * time.Minute, Timeout: 2 * time.Minute})
+		p.inject("mark", always, delayReply(tuning.MarkTTL))
+		w.wantError(w.tryLockError(p.mutex()), errNode, redlatch.ErrTimeout)
+		wantEqual(w, "acquire calls", p.calls("acquire"), 0)
+	})
+}
+
+// A database is a connection that has selected one of a server's numbered databases.
+type database struct {
+	conn   *conn
+	number int
+}
+
+func (d database) EvalSha(context.Context, string, []string, []string) (any, error) {
+	return nil, core.ErrNoScript
+}
+
+func (d database) Eval(ctx context.Context, source string, keys, args []string) (any, error) {
+	return d.conn.Eval(ctx, fmt.Sprintf("redis.call('SELECT', '%d')\n%s", d.number, source), keys, args)
+}
+
+func (d database) Subscribe(ctx context.Context, channel string, ready func(), deliver func(string)) error {
+	return d.conn.Subscribe(ctx, channel, ready, deliver)
+}
+
+// FuzzNames checks that any name excludes itself and nothing else, and that a mutex is stored under its name.
+func FuzzNames(f *testing.F) {
+	for _, seed := range [][3]string{
+		{"orders", "Orders", ""}, {"", "a", "app:"}, {"a}b", "a{b}", ""}, {"{}", "}{", "{x}:"}, {"a\x00b", "a", ""},
+		{"\r\n", "\n", ""}, {"*", "?", "["}, {"%s", "%d", "a b "}, {"🔒", "🔑", ""}, {"\xff", "\xfe", "\xfd"},
+		{"a", "{a}", ""}, {strings.Repeat("long", 250), "long", ""},
+	} {
+		f.Add(seed[0], seed[1], seed[2])
+	}
+
+	f.Fuzz(func(t *testing.T, name, other, prefix string) {
+		key, otherKey := prefix+name, prefix+other
+		isSibling := strings.HasPrefix(key, keys.SiblingPrefix(otherKey)) ||
+			strings.HasPrefix(otherKey, keys.SiblingPrefix(key))
+		if name == other || isSibling {
+			t.Skip("the names may share a key")
+		}
+
+		run(t, 1, func(w *world) {
+			opts := rarelyPolls
+			opts.KeyPrefix = prefix
+			a, b := w.newProcessWith(opts), w.newProcessWith(opts)
+			for i, l := range a.locksNamed(name) {
+				lease := w.tryLock(l)
+				wantEqual(w, "the lease's name", lease.Name(), name)
+				if i == 0 && !slices.Contains(w.nodes[0].Keys(), key) {
+					w.Errorf("got the keys %q, want %q among them", w.nodes[0].Keys(), key)
+				}
+
+				next := w.wait(b.locksNamed(name)[i])
+				w.wantFree(b.locksNamed(other)[i])
+				time.Sleep(expiry)
+				w.release(lease)
+				w.release(next.granted(promptly))
+			}
+		})
+	})
+}
+
+func (p *process) locksNamed(name string) []redlatch.Locker {
+	s, err := p.Semaphore(name, 1)
+	p.w.check(err)
+	return []redlatch.Locker{p.Mutex(name), p.RWMutex(name), s.Locker()}
+}
+
+// Such a name needs a hash tag that maps to its slot. Searching for one each time would take over a minute here.
+func TestNamesWithAClosingBraceAreCheap(t *testing.T) {
+	locks, err := redlatch.New(nil, &conn{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer locks.Close()
+
+	start := time.Now()
+	for i := range 20_000 {
+		locks.Mutex(fmt.Sprint("from a request header}", i))
+		if time.Since(start) > 10*time.Second {
+			t.Fatalf("creating %d mutexes took more than 10 s", i)
+		}
+	}
+}

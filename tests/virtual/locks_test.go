@@ -1,0 +1,418 @@
+package virtual_test
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strconv"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/redlatch/redlatch"
+	"github.com/redlatch/redlatch/core"
+)
+
+// Unless a test needs several locks, it uses the name "m".
+
+func (p *process) mutex() redlatch.Locker  { return p.Mutex("m") }
+func (p *process) writer() redlatch.Locker { return p.RWMutex("m") }
+func (p *process) reader() redlatch.Locker { return p.RWMutex("m").RLocker() }
+func (p *process) permit() redlatch.Locker { return p.permits(1, 1) }
+
+func (p *process) semaphore(limit int) *redlatch.Semaphore {
+	s, err := p.Semaphore("m", limit)
+	p.w.check(err)
+	return s
+}
+
+// permits returns a Locker for n permits of a semaphore with the given limit.
+func (p *process) permits(n, limit int) redlatch.Locker {
+	l, err := p.semaphore(limit).LockerN(n)
+	p.w.check(err)
+	return l
+}
+
+// with returns l with opts applied.
+func (w *world) with(l redlatch.Locker, opts redlatch.LockOptions) redlatch.Locker {
+	w.Helper()
+	derived, err := core.Innermost(l).(*core.Resource).With(opts)
+	w.check(err)
+	return derived
+}
+
+func (w *world) withTTL(l redlatch.Locker, ttl time.Duration) redlatch.Locker {
+	w.Helper()
+	return w.with(l, redlatch.LockOptions{TTL: ttl})
+}
+
+// A kind is one way to hold the lock named "m".
+type kind struct {
+	name       string
+	lock       func(*process) redlatch.Locker
+	rival      func(*process) redlatch.Locker // cannot be held at the same time as lock
+	holdersKey string
+	keyPrefix  string // of its other keys
+}
+
+var (
+	mutex  = kind{"mutex", (*process).mutex, (*process).mutex, "m", "{m}:"}
+	writer = kind{"writer", (*process).writer, (*process).writer, "{m}:rw", "{m}:rw:"}
+	reader = kind{"reader", (*process).reader, (*process).writer, "{m}:rw", "{m}:rw:"}
+	permit = kind{"permit", (*process).permit, (*process).permit, "m", "{m}:permits:"}
+
+	allKinds    = []kind{mutex, writer, reader, permit}
+	quorumKinds = []kind{mutex, writer, reader}
+	fencedKinds = []kind{mutex, writer, permit}
+)
+
+func (k kind) stateKey() string   { return k.keyPrefix + "state" }
+func (k kind) queueKey() string   { return k.keyPrefix + "queue" }
+func (k kind) waitersKey() string { return k.keyPrefix + "waiters" }
+
+// runKinds runs test for each of the kinds, on each of the given numbers of nodes that the kind can use.
+func runKinds(t *testing.T, kinds []kind, test func(w *world, k kind), nodeCounts ...int) {
+	t.Helper()
+	for _, k := range kinds {
+		for _, nodes := range nodeCounts {
+			if k.name != permit.name || nodes == 1 {
+				runNamed(t, fmt.Sprint(k.name, " on ", nodes), nodes, func(w *world) { test(w, k) })
+			}
+		}
+	}
+}
+
+// runAllKinds runs test for every kind of lock, on one node and on three.
+func runAllKinds(t *testing.T, test func(w *world, k kind)) {
+	t.Helper()
+	runKinds(t, allKinds, test, 1, 3)
+}
+
+// holders returns the names that the node has stored as the lock's holders.
+func (n *node) holders(k kind) []string {
+	if k.name != mutex.name {
+		return n.list("ZRANGE", k.holdersKey, "0", "-1")
+	}
+	if holder, ok := n.do("GET", k.holdersKey).(string); ok {
+		return []string{holder}
+	}
+	return nil
+}
+
+// queue returns the IDs in the node's queue, in order.
+func (n *node) queue(k kind) []string { return n.list("ZRANGE", k.queueKey(), "0", "-1") }
+
+// stranger is the ID of an exclusive holder that belongs to no process.
+const stranger = "write:stranger"
+
+// plantHolder makes stranger hold the lock on the node for ttl.
+func (n *node) plantHolder(k kind, ttl time.Duration) {
+	millis := strconv.FormatInt(ttl.Milliseconds(), 10)
+	if k.name == mutex.name {
+		n.do("SET", k.holdersKey, stranger, "PX", millis)
+		return
+	}
+	n.do("ZADD", k.holdersKey, strconv.FormatInt(n.Clock.Now().Add(ttl).UnixMilli(), 10), stranger)
+	n.do("PEXPIRE", k.holdersKey, millis)
+}
+
+// A referee checks that live leases never conflict.
+type referee struct {
+	mu      sync.Mutex
+	holders map[string][]holder // by the lock's type and name
+}
+
+type holder struct {
+	ctx    context.Context // unlike the lease's methods, it does not examine the deadline when it is read
+	weight int
+}
+
+// admit reports a lease on l to the referee.
+func (w *world) admit(l redlatch.Locker, lease *redlatch.Lease) {
+	w.Helper()
+	resource, ok := core.Innermost(l).(*core.Resource)
+	if !ok {
+		return
+	}
+	spec, r := resource.Spec(), &w.referee
+	name := spec.Type + " " + l.Name()
+
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	live := append(r.holders[name], holder{lease.Context(), spec.Weight})
+	live = slices.DeleteFunc(live, func(h holder) bool { return h.ctx.Err() != nil })
+	if r.holders == nil {
+		r.holders = map[string][]holder{}
+	}
+	r.holders[name] = live
+
+	weight, hasReader := 0, false
+	for _, h := range live {
+		weight, hasReader = weight+h.weight, hasReader || h.weight == 0
+	}
+	if conflict := weight > spec.Capacity || hasReader && weight > 0; conflict && !w.allowsOverlap {
+		w.Errorf("%s has %d conflicting holders", name, len(live))
+	}
+}
+
+// refereed returns a Locker that reports its leases to the referee.
+func (w *world) refereed(l redlatch.Locker) redlatch.Locker { return refereedLocker{l, w} }
+
+type refereedLocker struct {
+	redlatch.Locker
+	w *world
+}
+
+func (r refereedLocker) Unwrap() redlatch.Locker { return r.Locker }
+
+func (r refereedLocker) Lock(ctx context.Context) (*redlatch.Lease, error) {
+	return r.admit(r.Locker.Lock(ctx))
+}
+
+func (r refereedLocker) TryLock(ctx context.Context) (*redlatch.Lease, error) {
+	return r.admit(r.Locker.TryLock(ctx))
+}
+
+func (r refereedLocker) admit(lease *redlatch.Lease, err error) (*redlatch.Lease, error) {
+	if err == nil {
+		r.w.admit(r.Locker, lease)
+	}
+	return lease, err
+}
+
+// The following helpers end with a short sleep, in which their calls reach the nodes beyond the majority.
+
+// lock calls Lock on a lock that must be free.
+func (w *world) lock(l redlatch.Locker) *redlatch.Lease {
+	w.Helper()
+	lease, err := w.refereed(l).Lock(w.withTimeout(timeout))
+	w.check(err)
+	time.Sleep(promptly)
+	return lease
+}
+
+// tryLock calls TryLock on a lock that must be free.
+func (w *world) tryLock(l redlatch.Locker) *redlatch.Lease {
+	w.Helper()
+	lease, err := w.refereed(l).TryLock(w.ctx)
+	w.check(err)
+	time.Sleep(promptly)
+	return lease
+}
+
+// tryLockError returns the error of TryLock.
+func (w *world) tryLockError(l redlatch.Locker) error {
+	_, err := w.refereed(l).TryLock(w.ctx)
+	time.Sleep(promptly)
+	return err
+}
+
+// release releases leases that must not have been lost.
+func (w *world) release(leases ...*redlatch.Lease) {
+	w.Helper()
+	for _, lease := range leases {
+		w.wantError(lease.Release(w.ctx))
+	}
+	time.Sleep(promptly)
+}
+
+func (w *world) wantFree(l redlatch.Locker) {
+	w.Helper()
+	w.release(w.tryLock(l))
+}
+
+func (w *world) wantBusy(l redlatch.Locker) {
+	w.Helper()
+	w.wantError(w.tryLockError(l), redlatch.ErrNotAcquired)
+}
+
+func (w *world) wantLive(leases ...*redlatch.Lease) {
+	w.Helper()
+	for _, lease := range leases {
+		if cause := context.Cause(lease.Context()); cause != nil {
+			w.Fatalf("the lease has ended: %v", cause)
+		}
+	}
+}
+
+// wantEnded checks that the lease has ended, with a cause as described for wantError.
+func (w *world) wantEnded(lease *redlatch.Lease, cause ...error) {
+	w.Helper()
+	w.wantError(context.Cause(lease.Context()), cause...)
+	wantEqual(w, "Lost is closed", isClosed(lease.Lost()), slices.Contains(cause, redlatch.ErrLost))
+}
+
+// awaitEnd waits for the lease's context to end, and returns how long that took.
+func (w *world) awaitEnd(lease *redlatch.Lease) time.Duration {
+	w.Helper()
+	start := time.Now()
+	select {
+	case <-lease.Context().Done():
+	case <-time.After(time.Hour):
+		w.Fatal("the lease has not ended after an hour")
+	}
+	return time.Since(start)
+}
+
+// wantNoKeys checks that no node has any key of a lock.
+func (w *world) wantNoKeys() {
+	w.Helper()
+	for _, n := range w.nodes {
+		if keys := n.lockKeys(); len(keys) > 0 {
+			w.Errorf("node %d has the keys %q, want none", n.Index, keys)
+		}
+	}
+}
+
+// A waiter is a call of Lock on its own goroutine.
+type waiter struct {
+	w      *world
+	cancel context.CancelFunc
+	done   chan struct{}
+
+	// These are set when done is closed.
+	lease      *redlatch.Lease
+	err        error
+	returnedAt time.Time
+}
+
+// wait calls Lock on another goroutine, and returns when a nearby process would have joined the queues.
+func (w *world) wait(l redlatch.Locker) *waiter { return w.waitFor(w.refereed(l).Lock) }
+
+func (w *world) waitFor(lock func(context.Context) (*redlatch.Lease, error)) *waiter {
+	ctx, cancel := context.WithCancel(w.ctx)
+	wt := &waiter{w: w, cancel: cancel, done: make(chan struct{})}
+	go func() {
+		defer close(wt.done)
+		wt.lease, wt.err = lock(ctx)
+		wt.returnedAt = time.Now()
+	}()
+	time.Sleep(2 * promptly)
+	return wt
+}
+
+// waitInNewProcesses starts n waiters, one after another, each in a process of its own.
+func (w *world) waitInNewProcesses(n int, lock func(*process) redlatch.Locker, opts redlatch.Options) []*waiter {
+	queue := make([]*waiter, n)
+	for i := range queue {
+		queue[i] = w.wait(lock(w.newProcessWith(opts)))
+	}
+	return queue
+}
+
+// result waits at most limit for the call to return, and returns its error.
+func (wt *waiter) result(limit time.Duration) error {
+	wt.w.Helper()
+	select {
+	case <-wt.done:
+	case <-time.After(limit):
+		wt.w.Fatalf("a waiter is still waiting after %v", limit)
+	}
+	return wt.err
+}
+
+// granted returns the waiter's lease, which it must get within limit.
+func (wt *waiter) granted(limit time.Duration) *redlatch.Lease {
+	wt.w.Helper()
+	wt.w.check(wt.result(limit))
+	return wt.lease
+}
+
+func (w *world) wantWaiting(waiters ...*waiter) {
+	w.Helper()
+	for _, wt := range waiters {
+		if isClosed(wt.done) {
+			w.Fatalf("a waiter has returned too early, with the error %v", wt.err)
+		}
+	}
+}
+
+// wantServedInOrder checks that each waiter gets the lock within limit of its predecessor's release.
+func (w *world) wantServedInOrder(queue []*waiter, limit time.Duration) {
+	w.Helper()
+	for i, wt := range queue {
+		lease := wt.granted(limit)
+		time.Sleep(promptly)
+		w.wantWaiting(queue[i+1:]...)
+		w.wantError(lease.Release(w.ctx))
+	}
+	time.Sleep(promptly)
+}
+
+// A contest is the outcome of several callers competing for one lock.
+type contest struct {
+	grants      []int // by caller
+	total       int
+	longestWait time.Duration
+}
+
+// contend has each Locker acquired in a loop for the given duration, and held for hold each time. It checks that
+// fencing tokens rise.
+func (w *world) contend(duration, hold time.Duration, lockers ...redlatch.Locker) contest {
+	ctx := w.withTimeout(duration)
+	result := contest{grants: make([]int, len(lockers))}
+	var mu sync.Mutex
+	var lastToken int64
+
+	record := func(caller int, lease *redlatch.Lease, waited time.Duration) {
+		mu.Lock()
+		defer mu.Unlock()
+		result.longestWait = max(result.longestWait, waited)
+		if lease == nil {
+			return
+		}
+		result.grants[caller]++
+		result.total++
+		if token := lease.Token(); token != 0 {
+			if token <= lastToken {
+				w.Errorf("token %d follows %d", token, lastToken)
+			}
+			lastToken = token
+		}
+	}
+
+	concurrently(len(lockers), func(i int) {
+		for ctx.Err() == nil {
+			start := time.Now()
+			lease, err := w.refereed(lockers[i]).Lock(ctx)
+			record(i, lease, time.Since(start))
+			if err != nil {
+				if ctx.Err() == nil {
+					w.Errorf("caller %d: %v", i, err)
+				}
+				return
+			}
+			time.Sleep(hold)
+			w.wantError(lease.Release(w.ctx))
+		}
+	})
+	return result
+}
+
+// wantEven checks that no caller got the lock half again as often as another.
+func (w *world) wantEven(c contest) {
+	w.Helper()
+	if least, most := slices.Min(c.grants), slices.Max(c.grants); least == 0 || 2*most > 3*least {
+		w.Errorf("the callers were served unevenly: %v", c.grants)
+	}
+}
+
+// tryRepeatedly calls TryLock every 5 ms until stop is called, which returns how often that succeeded.
+func (w *world) tryRepeatedly(l redlatch.Locker) (stop func() int) {
+	ctx, cancel := context.WithCancel(w.ctx)
+	result := make(chan int, 1)
+	go func() {
+		grants := 0
+		for ; ctx.Err() == nil; time.Sleep(5 * ms) {
+			if lease, err := w.refereed(l).TryLock(ctx); err == nil {
+				grants++
+				_ = lease.Release(ctx)
+			}
+		}
+		result <- grants
+	}()
+	return func() int {
+		cancel()
+		return <-result
+	}
+}
