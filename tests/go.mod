@@ -98,7 +98,7 @@ replace github.com/redlatch/redlatch/adapters/valkeygo => ../adapters/valkeygo
 
 require (
 	github.com/anishathalye/porcupine v1.3.1
-	github.com/bsm/redislock v0.9.4
+	github.com/bsm/redislock v0.10.0
 	github.com/go-redsync/redsync/v4 v4.18.1
 	github.com/gomodule/redigo v1.9.3
 	github.com/prometheus/client_golang v1.25.0

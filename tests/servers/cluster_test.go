@@ -1,0 +1,298 @@
+package servers_test
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/redlatch/redlatch"
+	"github.com/redlatch/redlatch/conformance/redistest"
+	"github.com/redlatch/redlatch/internal/keys"
+)
+
+// A cluster is a Redis Cluster with three shards.
+type cluster struct {
+	primaries []*server
+	replicas  []*server // empty, or one for each primary
+}
+
+// startCluster starts a cluster that considers a server dead after nodeTimeout.
+func startCluster(t *testing.T, nodeTimeout time.Duration) *cluster {
+	t.Helper()
+	config := &redistest.Config{Args: []string{"--cluster-node-timeout", fmt.Sprint(nodeTimeout.Milliseconds())}}
+	c := &cluster{primaries: controlServers(t, redistest.StartCluster(t, config))}
+	c.awaitAgreement(t)
+	return c
+}
+
+// startReplicatedCluster is like startCluster, and gives each primary a replica.
+func startReplicatedCluster(t *testing.T, nodeTimeout time.Duration) *cluster {
+	t.Helper()
+	c := startCluster(t, nodeTimeout)
+	c.replicas = startCluster(t, nodeTimeout).primaries // the simplest source of servers in cluster mode
+	for _, replica := range c.replicas {
+		replica.do(t, "CLUSTER", "RESET", "HARD")
+	}
+
+	for i, replica := range c.replicas {
+		primary := c.primaries[i]
+		primary.do(t, "CONFIG", "SET", "repl-diskless-sync-delay", 0)
+		busPort := primary.control.ConfigGet(t.Context(), "cluster-port").Val()["cluster-port"]
+		replica.do(t, "CLUSTER", "MEET", "127.0.0.1", primary.port(), busPort)
+		eventually(t, "the replica knows its primary", func() bool {
+			return replica.control.ClusterReplicate(t.Context(), primary.clusterID(t)).Err() == nil
+		})
+	}
+	for i, replica := range c.replicas {
+		replica.awaitReplicationFrom(t, c.primaries[i])
+	}
+	c.awaitAgreement(t)
+	return c
+}
+
+// awaitAgreement waits until every server is connected to every other and knows its role. A cluster serves
+// requests before that, but cannot yet forward messages or fail over.
+func (c *cluster) awaitAgreement(t *testing.T) {
+	t.Helper()
+	all := slices.Concat(c.primaries, c.replicas)
+	for _, s := range all {
+		eventually(t, s.Addr()+" knows the whole cluster", func() bool {
+			nodes := s.control.ClusterNodes(t.Context()).Val()
+			return strings.Count(nodes, " connected") == len(all) && strings.Count(nodes, "slave ") == len(c.replicas) &&
+				strings.Contains(s.control.ClusterInfo(t.Context()).Val(), "cluster_state:ok")
+		})
+	}
+}
+
+func (s *server) clusterID(t *testing.T) string { return s.do(t, "CLUSTER", "MYID").(string) }
+
+func (c *cluster) endpoint() endpoint {
+	e := endpoint{isCluster: true}
+	for _, s := range c.primaries {
+		e.addrs = append(e.addrs, s.Addr())
+	}
+	return e
+}
+
+// shardTags has, for each shard of a new cluster, a hash tag that the shard serves.
+var shardTags = []string{"{b}", "{c}", "{a}"}
+
+// A migration moves one slot between two primaries, in the same steps as redis-cli.
+type migration struct {
+	cluster  *cluster
+	slot     int
+	from, to *server
+}
+
+func (c *cluster) beginMigration(t *testing.T, tag string, from, to int) *migration {
+	t.Helper()
+	m := &migration{cluster: c, slot: int(keys.Slot(tag)), from: c.primaries[from], to: c.primaries[to]}
+	m.to.do(t, "CLUSTER", "SETSLOT", m.slot, "IMPORTING", m.from.clusterID(t))
+	m.from.do(t, "CLUSTER", "SETSLOT", m.slot, "MIGRATING", m.to.clusterID(t))
+	return m
+}
+
+// moveKeys moves the keys one by one, so that the keys of a lock are split for a while, and returns how
+// many there were.
+func (m *migration) moveKeys(t *testing.T) (moved int) {
+	t.Helper()
+	for ; ; moved++ {
+		next := m.from.do(t, "CLUSTER", "GETKEYSINSLOT", m.slot, 1).([]any)
+		if len(next) == 0 {
+			return moved
+		}
+		m.from.do(t, "MIGRATE", "127.0.0.1", m.to.port(), next[0], 0, waitLimit.Milliseconds())
+	}
+}
+
+func (m *migration) finish(t *testing.T) {
+	t.Helper()
+	for _, s := range append([]*server{m.to, m.from}, m.cluster.primaries...) {
+		s.do(t, "CLUSTER", "SETSLOT", m.slot, "NODE", m.to.clusterID(t))
+	}
+}
+
+// namesWithBraces covers the ways in which a name can interfere with hash tags.
+var namesWithBraces = []string{"plain", "{tag}name", "open{", "close}", "{}empty", "}{reversed}", ""}
+
+func TestClusterAcceptsAnyName(t *testing.T) {
+	t.Parallel()
+	cluster := startCluster(t, time.Hour)
+	for _, c := range clusterClients {
+		t.Run(c.name, func(t *testing.T) {
+			p := c.connect(t, nil, cluster.endpoint())
+			for _, kind := range lockKinds {
+				var locks []redlatch.Locker
+				for _, name := range namesWithBraces {
+					locks = append(locks, kind.new(p, name))
+				}
+				all, err := redlatch.LockAll(testContext(t), locks...)
+				if err != nil {
+					t.Fatal(err)
+				}
+				for _, lock := range locks {
+					mustBeRefused(t, lock)
+				}
+				mustRelease(t, all)
+			}
+		})
+	}
+}
+
+// A client subscribes on one server, but a lock's notifications are published on the server that has the lock.
+func TestEveryShardNotifiesWaiters(t *testing.T) {
+	t.Parallel()
+	cluster := startCluster(t, time.Hour)
+	for _, c := range clusterClients {
+		t.Run(c.name, func(t *testing.T) {
+			holder, other := c.connect(t, nil, cluster.endpoint()), connectSubscribed(t, c, cluster.endpoint())
+			for shard, tag := range shardTags {
+				name := tag + c.name
+				lease := mustLock(t, holder.Mutex(name))
+				if !cluster.primaries[shard].hasKey(t, name) {
+					t.Fatalf("shard %d does not have %q", shard, name)
+				}
+
+				w := startWaiter(t, other.Mutex(name))
+				awaitWaiters(t, holder.Mutex(name), 1)
+				mustRelease(t, lease)
+				mustRelease(t, w.mustAcquire(t))
+			}
+		})
+	}
+}
+
+// go-redis would keep sending to the dead primary for a minute, which is longer than a lease lasts.
+func TestLeasesSurviveKilledClusterPrimary(t *testing.T) {
+	t.Parallel()
+	cluster := startReplicatedCluster(t, 3*time.Second)
+	primary, replica, tag := cluster.primaries[0], cluster.replicas[0], shardTags[0]
+
+	var leases []*redlatch.Lease
+	var waiters []*waiter
+	for _, c := range clusterClients {
+		holder := c.connect(t, frequentExtensions(), cluster.endpoint())
+		leases = append(leases, lockEachKind(t, holder, tag+c.name)...)
+
+		mutex := c.connect(t, nil, cluster.endpoint()).Mutex(tag + c.name + "/mutex")
+		waiters = append(waiters, startWaiter(t, mutex))
+		awaitWaiters(t, mutex, 1)
+	}
+	replica.awaitReplicationFrom(t, primary)
+
+	redistest.Do(t, primary.Kill)
+	eventually(t, "the replica is promoted", func() bool { return replica.info("role") == "master" })
+
+	awaitExtension(t, leases...)
+	for _, w := range waiters {
+		w.mustBeWaiting(t)
+	}
+	mustRelease(t, leases...)
+	for _, w := range waiters {
+		mustRelease(t, w.mustAcquire(t))
+	}
+}
+
+func TestHungShardDoesNotAffectOthers(t *testing.T) {
+	t.Parallel()
+	cluster := startCluster(t, time.Hour)
+	hungTag, healthyTags := shardTags[0], shardTags[1:]
+
+	// Calls to the hung shard do not time out. A call that queued behind them would miss its own deadline.
+	opts := frequentExtensions()
+	opts.Timeout = 2 * waitLimit
+	const deadline = 4 * time.Second
+
+	providers := map[string]*redlatch.Provider{}
+	var healthy, hung []*redlatch.Lease
+	for _, c := range clusterClients {
+		p := c.connect(t, opts, cluster.endpoint())
+		providers[c.name] = p
+		hung = append(hung, lockEachKind(t, p, hungTag+c.name)...)
+		healthy = append(healthy, lockEachKind(t, p, healthyTags[0]+c.name)...)
+	}
+
+	redistest.Do(t, cluster.primaries[0].Pause)
+	var wg sync.WaitGroup
+	for name, p := range providers {
+		wg.Go(func() {
+			for i := range 200 { // more than may be in flight at once
+				hungCtx, cancelHung := context.WithCancel(t.Context())
+				defer cancelHung()
+				go func() { _, _ = p.Mutex(fmt.Sprint(hungTag, name, i)).TryLock(hungCtx) }()
+
+				ctx, cancel := context.WithTimeout(t.Context(), deadline)
+				err := tryLockAndRelease(ctx, p.Mutex(fmt.Sprint(healthyTags[i%2], name, i)))
+				cancel()
+				if err != nil {
+					t.Errorf("%s: %v", name, err)
+					return
+				}
+			}
+		})
+	}
+	wg.Wait()
+	awaitExtension(t, healthy...)
+
+	redistest.Do(t, cluster.primaries[0].Resume)
+	awaitExtension(t, hung...)
+}
+
+// While a slot is being migrated, a server rejects any call that names both existing and missing keys.
+func TestLeasesAreExtendedDuringSlotMigration(t *testing.T) {
+	t.Parallel()
+	cluster := startCluster(t, time.Hour)
+	tag := shardTags[0]
+	var leases []*redlatch.Lease
+	for _, c := range clusterClients {
+		leases = append(leases, lockEachKind(t, c.connect(t, frequentExtensions(), cluster.endpoint()), tag+c.name)...)
+	}
+
+	m := cluster.beginMigration(t, tag, 0, 1)
+	var waiters []*waiter
+	for _, c := range clusterClients {
+		waiters = append(waiters, startWaiter(t, c.connect(t, nil, cluster.endpoint()).Mutex(tag+c.name+"/free")))
+	}
+	eventually(t, "calls are rejected", func() bool { return m.to.info("errorstat_TRYAGAIN") != "" })
+	awaitExtension(t, leases...)
+
+	if moved := m.moveKeys(t); moved < len(leases) {
+		t.Fatalf("only %d keys were in the slot", moved)
+	}
+	awaitExtension(t, leases...)
+
+	m.finish(t)
+	awaitExtension(t, leases...)
+	mustRelease(t, leases...)
+	for _, w := range waiters {
+		mustRelease(t, w.mustAcquire(t))
+	}
+}
+
+func TestLocksExcludeEachOtherDuringResharding(t *testing.T) {
+	t.Parallel()
+	cluster := startCluster(t, time.Hour)
+	tag := shardTags[0]
+	load := startLoad(t, tag, clusterClients, cluster.endpoint())
+
+	for from := range cluster.primaries {
+		m := cluster.beginMigration(t, tag, from, (from+1)%len(cluster.primaries))
+		time.Sleep(100 * time.Millisecond)
+		if m.moveKeys(t) == 0 {
+			t.Fatal("no key was in the slot")
+		}
+		m.finish(t)
+		load.awaitProgress(t)
+	}
+
+	// Lock waits for the migration. Release does not, but is retried in the background.
+	for _, err := range load.stop(t) {
+		if !isTemporary(err) || !strings.Contains(err.Error(), "release not confirmed") {
+			t.Error(err)
+		}
+	}
+}

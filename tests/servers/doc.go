@@ -1,0 +1,11 @@
+// Package servers tests what a simulated server cannot show: how the locks behave on real Redis
+// deployments, through real clients with their default options, when servers and processes fail.
+//
+// Each test starts its own servers with package redistest, and is skipped if none can be started. The
+// tests mostly wait, so they run in parallel. They assert only generous bounds on time.
+//
+// Two measurements of Options.MinReplicas run only on request:
+//
+//	go test -v -timeout 0 -run TestMeasureFailovers -failovers 50 [-replicas 2] [-kill]
+//	go test -run '^$' -bench MinReplicas
+package servers

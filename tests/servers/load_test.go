@@ -1,0 +1,134 @@
+package servers_test
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/redlatch/redlatch"
+	"github.com/redlatch/redlatch/conformance/checker"
+	"github.com/redlatch/redlatch/observe"
+)
+
+// A load is one provider per client, all competing for the same mutex, reader-writer lock and semaphore.
+type load struct {
+	history *checker.History
+	cancel  context.CancelFunc
+	running sync.WaitGroup
+	workers []*worker
+	waits   atomic.Int64 // calls that had to wait for another holder
+
+	mu       sync.Mutex
+	failures []error
+}
+
+// A worker acquires and releases one lock in a loop.
+type worker struct {
+	lock    redlatch.Locker
+	request checker.Request
+	grants  atomic.Int64
+}
+
+// startLoad returns once every worker has held its lock. The names of the locks start with prefix.
+func startLoad(t *testing.T, prefix string, clients []client, endpoints ...endpoint) *load {
+	t.Helper()
+	l := &load{history: checker.NewHistory()}
+	countWaits := func(e observe.Event) {
+		if e.Kind == observe.Waiting {
+			l.waits.Add(1)
+		}
+	}
+	for _, c := range clients {
+		l.addWorkers(t, c.connect(t, &redlatch.Options{Observer: countWaits}, endpoints...), c.name, prefix)
+	}
+
+	var ctx context.Context
+	ctx, l.cancel = context.WithCancel(t.Context())
+	t.Cleanup(l.running.Wait)
+	for _, w := range l.workers {
+		l.running.Go(func() { l.work(ctx, w) })
+	}
+	l.awaitProgress(t)
+	return l
+}
+
+func (l *load) addWorkers(t *testing.T, p *redlatch.Provider, clientName, prefix string) {
+	add := func(lock redlatch.Locker, request checker.Request) {
+		request.Name, request.Client = lock.Name(), clientName
+		l.workers = append(l.workers, &worker{lock: lock, request: request})
+	}
+
+	add(p.Mutex(prefix+"/mutex"), checker.Request{Kind: checker.Exclusive})
+	add(p.RWMutex(prefix+"/rw"), checker.Request{Kind: checker.Exclusive})
+	add(p.RWMutex(prefix+"/rw").RLocker(), checker.Request{Kind: checker.Shared})
+
+	const limit = 3
+	for permits := 1; permits < limit; permits++ {
+		lock, err := newSemaphore(p, prefix+"/semaphore", limit).LockerN(permits)
+		if err != nil {
+			t.Fatal(err)
+		}
+		add(lock, checker.Request{Kind: checker.Permit, Weight: permits, Limit: limit})
+	}
+}
+
+func (l *load) work(ctx context.Context, w *worker) {
+	const holdTime = 10 * time.Millisecond
+	for ctx.Err() == nil {
+		attempt := l.history.Ask(w.request)
+		lease, err := w.lock.Lock(ctx)
+		if err == nil {
+			attempt.Granted(lease)
+			w.grants.Add(1)
+			time.Sleep(holdTime)
+			attempt.Released()
+			err = lease.Release(ctx)
+		} else {
+			attempt.GaveUp()
+		}
+
+		if err != nil && ctx.Err() == nil {
+			l.mu.Lock()
+			l.failures = append(l.failures, err)
+			l.mu.Unlock()
+			time.Sleep(holdTime)
+		}
+	}
+}
+
+// awaitProgress waits until every worker has acquired its lock several more times.
+func (l *load) awaitProgress(t *testing.T) {
+	t.Helper()
+	targets := make([]int64, len(l.workers))
+	for i, w := range l.workers {
+		targets[i] = w.grants.Load() + 3
+	}
+	for i, w := range l.workers {
+		eventually(t, w.request.Client+" acquires "+w.request.Name, func() bool { return w.grants.Load() >= targets[i] })
+	}
+}
+
+// stop ends the load, checks that the locks excluded each other, and returns the errors of all calls.
+func (l *load) stop(t *testing.T) []error {
+	t.Helper()
+	l.cancel()
+	l.running.Wait()
+	if err := l.history.Check(nil); err != nil {
+		t.Error(err)
+	}
+	if l.waits.Load() == 0 {
+		t.Error("no call had to wait, so there was no contention")
+	}
+	return l.failures
+}
+
+// stopWithoutFailures is like stop for a load in which no call may have failed.
+func (l *load) stopWithoutFailures(t *testing.T) {
+	t.Helper()
+	if err := errors.Join(l.stop(t)...); err != nil {
+		t.Error(err)
+	}
+}

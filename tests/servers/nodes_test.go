@@ -1,0 +1,88 @@
+package servers_test
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/redlatch/redlatch"
+	"github.com/redlatch/redlatch/conformance/redistest"
+)
+
+func TestThreeNodesTolerateOneFailure(t *testing.T) {
+	t.Parallel()
+	servers := startServers(t, 3, nil)
+	var leases []*redlatch.Lease
+	for _, c := range allClients {
+		leases = append(leases, lockEachKind(t, c.connect(t, frequentExtensions(), endpointsOf(servers)...), c.name)...)
+	}
+	load := startLoad(t, "load", allClients, endpointsOf(servers)...)
+
+	// The first node stays up, because semaphores use no other.
+	failing := servers[2]
+	redistest.Do(t, failing.Pause)
+	load.awaitProgress(t)
+	awaitExtension(t, leases...)
+
+	redistest.Do(t, failing.Kill)
+	load.awaitProgress(t)
+	awaitExtension(t, leases...)
+	load.stopWithoutFailures(t)
+
+	// The node comes back empty. Once the leases have been restored on it, another node may fail.
+	redistest.Do(t, failing.RestartEmpty)
+	for _, c := range allClients {
+		for _, key := range []string{"%s/mutex", "{%s/writer}:rw", "{%s/reader}:rw"} {
+			key = fmt.Sprintf(key, c.name)
+			eventually(t, key+" is restored", func() bool { return failing.hasKey(t, key) })
+		}
+	}
+	redistest.Do(t, servers[1].Kill)
+	awaitExtension(t, leases...)
+	mustRelease(t, leases...)
+}
+
+func TestDatabasesOfOneServerAreNotSeparateNodes(t *testing.T) {
+	t.Parallel()
+	s := startServer(t)
+	forEachClient(t, func(t *testing.T, c client) {
+		endpoints := endpointsOf([]*server{s, s, s})
+		for i := range endpoints {
+			endpoints[i].database = i + 1
+		}
+		if _, err := c.connect(t, nil, endpoints...).Mutex(c.name).Lock(testContext(t)); !errors.Is(err, redlatch.ErrInvalid) {
+			t.Errorf("got error %v, want ErrInvalid", err)
+		}
+	})
+}
+
+func TestWrongPasswordEndsWaitForReady(t *testing.T) {
+	t.Parallel()
+	forEachClient(t, func(t *testing.T, c client) {
+		servers := startServers(t, 3, nil)
+		for _, numWrong := range []int{2, 3} {
+			// The password changes after the clients were created, since rueidis and valkey-go check it at once.
+			endpoints := endpointsOf(servers)
+			for i, s := range servers {
+				s.do(t, "ACL", "SETUSER", "app", "reset", "on", ">old", "+@all", "~*", "&*")
+				endpoints[i].username, endpoints[i].password = "app", "old"
+			}
+			p := c.connect(t, nil, endpoints...)
+			for _, s := range servers[:numWrong] {
+				s.do(t, "ACL", "SETUSER", "app", "resetpass", ">new")
+				s.do(t, "CLIENT", "KILL", "USER", "app")
+			}
+
+			ctx := testContext(t)
+			_, err := redlatch.WaitForReady(p.Mutex(fmt.Sprint(numWrong))).Lock(ctx)
+			if err == nil || ctx.Err() != nil || isTemporary(err) {
+				t.Fatalf("%d wrong passwords: got error %v, want a permanent failure before the deadline", numWrong, err)
+			}
+			blamed, rejected := strings.Count(err.Error(), "node "), strings.Count(err.Error(), "WRONGPASS")
+			if blamed < 2 || blamed != rejected {
+				t.Errorf("%d wrong passwords: got error %q, want only the nodes that rejected the password", numWrong, err)
+			}
+		}
+	})
+}

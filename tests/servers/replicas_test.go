@@ -1,0 +1,162 @@
+package servers_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/redlatch/redlatch"
+	"github.com/redlatch/redlatch/conformance/redistest"
+)
+
+// withMinReplicas returns options that require n replicas, and extend leases often.
+func withMinReplicas(n int) *redlatch.Options {
+	opts := frequentExtensions()
+	opts.MinReplicas = n
+	return opts
+}
+
+// breakReplication disconnects a replica from its primary until the returned function is called. The
+// Sentinels and clients can still reach it.
+func breakReplication(t *testing.T, replica *server) (restore func()) {
+	t.Helper()
+	replica.do(t, "CONFIG", "SET", "masterauth", "wrong")
+	replica.do(t, "CLIENT", "KILL", "TYPE", "master")
+	return func() { replica.do(t, "CONFIG", "SET", "masterauth", "") }
+}
+
+func TestUnacknowledgedWritesDoNotCount(t *testing.T) {
+	t.Parallel()
+	forEachClient(t, func(t *testing.T, c client) {
+		servers := startServers(t, 2, nil)
+		primary, replica := servers[0], servers[1]
+		p := c.connect(t, &redlatch.Options{MinReplicas: 1, Expiry: 4 * time.Second}, primary.endpoint())
+		longLived, err := p.Mutex("free").With(redlatch.LockOptions{TTL: time.Hour})
+		if err != nil {
+			t.Fatal(err)
+		}
+
+		mustFailTemporarily(t, longLived, "NOREPLICAS")
+		eventually(t, "the grant is undone", func() bool { return !primary.hasKey(t, "free") })
+
+		replica.follow(t, primary)
+		lease := mustLock(t, redlatch.WaitForReady(p.Mutex("held")))
+		if !replica.hasKey(t, "held") {
+			t.Fatal("Lock returned before the replica had the lock")
+		}
+
+		breakReplication(t, replica)
+		eventually(t, "the lease ends", func() bool { return lease.Context().Err() != nil })
+		if cause := context.Cause(lease.Context()); !errors.Is(cause, redlatch.ErrLost) || !mentions(cause, "NOREPLICAS") {
+			t.Errorf("the lease ended with %q, want ErrLost because of NOREPLICAS", cause)
+		}
+	})
+}
+
+// WAIT has no key, so a cluster client has to be told which server to send it to.
+func TestMinReplicasWaitsOnShardThatHasLock(t *testing.T) {
+	t.Parallel()
+	cluster := startReplicatedCluster(t, time.Hour)
+	const broken, healthy = 0, 1
+	breakReplication(t, cluster.replicas[broken])
+
+	providers := make([]*redlatch.Provider, len(clusterClients))
+	for i, c := range clusterClients {
+		providers[i] = c.connect(t, withMinReplicas(1), cluster.endpoint())
+		t.Run(c.name, func(t *testing.T) {
+			for n := range 10 {
+				for shard := healthy; shard < len(shardTags); shard++ {
+					lock := providers[i].Mutex(fmt.Sprint(shardTags[shard], c.name, n))
+					mustRelease(t, mustLock(t, redlatch.WaitForReady(lock)))
+				}
+			}
+			for n := range 3 {
+				mustFailTemporarily(t, providers[i].Mutex(fmt.Sprint(shardTags[broken], c.name, n)), "NOREPLICAS")
+			}
+		})
+	}
+
+	// The clients still send to the healthy shard, and are redirected. Its replica's answer must not count.
+	m := cluster.beginMigration(t, shardTags[healthy], healthy, broken)
+	m.moveKeys(t)
+	m.finish(t)
+	for i, c := range clusterClients {
+		t.Run(c.name+" after a redirect", func(t *testing.T) {
+			lock := providers[i].Mutex(shardTags[healthy] + c.name)
+			eventually(t, "the client waits on the new shard", func() bool {
+				_, err := lock.TryLock(t.Context())
+				if !isTemporary(err) {
+					t.Fatalf("got error %v, want a temporary failure", err)
+				}
+				return mentions(err, "NOREPLICAS")
+			})
+		})
+	}
+}
+
+func TestMinReplicasPreventsDoubleGrantsInPlannedFailover(t *testing.T) {
+	t.Parallel()
+	g := startSentinelGroup(t, 1)
+	lockers := newUniqueLockers(t, g)
+	failOverUnderLoad(t, g, lockers, func() { g.requestFailover(t) })
+
+	twiceWithoutWaiting := 0
+	for _, l := range lockers {
+		t.Log(l)
+		switch {
+		case l.minReplicas == 0:
+			twiceWithoutWaiting += l.grantedTwice
+		case l.grantedTwice > 0:
+			t.Errorf("%s granted %d locks twice", l.client.name, l.grantedTwice)
+		}
+	}
+	if twiceWithoutWaiting == 0 {
+		t.Error("no lock was granted twice without MinReplicas, so the failover proves nothing")
+	}
+}
+
+// With two replicas and MinReplicas 1, everything depends on which replica is promoted. Sentinel prefers the
+// one with the most data, but only among those that it can reach and that have the same priority.
+func TestMinReplicasProtectsOnlyIfAcknowledgingReplicaIsPromoted(t *testing.T) {
+	t.Parallel()
+	for name, preferLagging := range map[string]bool{"equal priorities": false, "lagging replica preferred": true} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			g := startSentinelGroup(t, 2)
+			lagging := g.replicas[1]
+			if preferLagging {
+				lagging.do(t, "CONFIG", "SET", "replica-priority", 1)
+			}
+			restoreReplication := breakReplication(t, lagging)
+
+			var leases []*redlatch.Lease
+			for _, c := range allClients {
+				p := c.connect(t, withMinReplicas(1), g.endpoint())
+				leases = append(leases, mustLock(t, redlatch.WaitForReady(p.Mutex(c.name))))
+			}
+			mustFailTemporarily(t, goRedisClient.connect(t, withMinReplicas(2), g.endpoint()).Mutex("both"), "NOREPLICAS")
+
+			redistest.Do(t, g.primary.Kill)
+			restoreReplication()
+			g.awaitPromotion(t)
+			if got := g.primary == lagging; got != preferLagging {
+				t.Fatalf("the lagging replica was promoted: %t, want %t", got, preferLagging)
+			}
+
+			if !preferLagging {
+				awaitExtension(t, leases...)
+				return
+			}
+			for _, lease := range leases {
+				if g.primary.hasKey(t, lease.Name()) {
+					t.Errorf("the lagging replica has %q, although its replication was broken", lease.Name())
+				}
+				eventually(t, "the holder learns of the loss", func() bool {
+					return errors.Is(context.Cause(lease.Context()), redlatch.ErrLost)
+				})
+			}
+		})
+	}
+}

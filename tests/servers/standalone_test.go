@@ -1,0 +1,305 @@
+package servers_test
+
+import (
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/redlatch/redlatch"
+	"github.com/redlatch/redlatch/conformance/redistest"
+	"github.com/redlatch/redlatch/internal/proxy"
+	"github.com/redlatch/redlatch/internal/tuning"
+)
+
+// forEachImage runs test as a parallel subtest on each version of the server that is available.
+func forEachImage(t *testing.T, test func(*testing.T, *redistest.Config)) {
+	for _, image := range redistest.Images(t) {
+		t.Run(string(image), func(t *testing.T) {
+			t.Parallel()
+			test(t, &redistest.Config{Image: image})
+		})
+	}
+}
+
+func TestDifferentClientsExcludeEachOther(t *testing.T) {
+	t.Parallel()
+	forEachImage(t, func(t *testing.T, config *redistest.Config) {
+		load := startLoad(t, "load", allClients, startServers(t, 1, config)[0].endpoint())
+		load.awaitProgress(t)
+		load.stopWithoutFailures(t)
+	})
+}
+
+func TestLeasesAndWaitersSurviveRestartWithPersistence(t *testing.T) {
+	t.Parallel()
+	forEachClient(t, func(t *testing.T, c client) {
+		s := startServers(t, 1, &redistest.Config{AppendOnly: true})[0]
+		holder, other := c.connect(t, frequentExtensions(), s.endpoint()), c.connect(t, nil, s.endpoint())
+		leases := lockEachKind(t, holder, "held")
+		w := startWaiter(t, other.Mutex("held/mutex"))
+		awaitWaiters(t, holder.Mutex("held/mutex"), 1)
+
+		redistest.Do(t, s.Kill)
+		mustFailTemporarily(t, other.Mutex("free"), "node 0")
+		redistest.Do(t, s.Restart)
+
+		awaitExtension(t, leases...)
+		w.mustBeWaiting(t)
+		mustRelease(t, leases...)
+		mustRelease(t, w.mustAcquire(t))
+	})
+}
+
+func TestRestartGuardOutlastsForgottenLeases(t *testing.T) {
+	t.Parallel()
+	const guard = 7 * time.Second
+	s := startServer(t)
+	opts := &redlatch.Options{RestartGuard: guard, Expiry: guard, ExtensionCadence: guard * 8 / 10}
+	forgotten := mustLock(t, redlatch.WaitForReady(goRedisClient.connect(t, opts, s.endpoint()).Mutex("job")))
+	promisedUntil := forgotten.ValidUntil()
+
+	redistest.Do(t, s.RestartEmpty)
+	mutex := goRedisClient.connect(t, opts, s.endpoint()).Mutex("job")
+	mustFailTemporarily(t, mutex, "GUARDED")
+
+	mustLock(t, redlatch.WaitForReady(mutex))
+	if early := time.Until(promisedUntil); early > 0 {
+		t.Errorf("the lock was granted %v before the forgotten lease's deadline", early)
+	}
+}
+
+// A server that has reached maxmemory rejects new locks, but everything that is already in progress must be
+// able to finish.
+func TestFullServerKeepsLeasesAndWaiters(t *testing.T) {
+	t.Parallel()
+	forEachImage(t, func(t *testing.T, config *redistest.Config) {
+		s := startServers(t, 1, config)[0]
+		for _, c := range allClients {
+			for _, kind := range lockKinds {
+				t.Run(c.name+"/"+kind.name, func(t *testing.T) {
+					newLock := func(name string) redlatch.Locker {
+						return kind.new(c.connect(t, frequentExtensions(), s.endpoint()), t.Name()+name)
+					}
+					s.do(t, "CONFIG", "SET", "maxmemory", 0)
+					lock := newLock("busy")
+					lease := mustLock(t, lock)
+					leaving := startWaiter(t, newLock("busy"))
+					awaitWaiters(t, lock, 1)
+					staying := startWaiter(t, newLock("busy"))
+					awaitWaiters(t, lock, 2)
+
+					s.do(t, "CONFIG", "SET", "maxmemory", 1)
+					mustFailTemporarily(t, newLock("free"), "OOM")
+					awaitExtension(t, lease)
+					leaving.cancel()
+					awaitWaiters(t, lock, 1)
+					mustRelease(t, lease)
+					mustRelease(t, staying.mustAcquire(t))
+				})
+			}
+		}
+	})
+}
+
+func TestOneOffNamesDoNotFillSmallServer(t *testing.T) {
+	t.Parallel()
+	const (
+		callers, namesPerCaller = 8, 500
+		nameLength              = 1000
+		freeMemory              = 2 << 20 // about half of what one key per name would take
+	)
+	s := startServer(t)
+	p := goRedisClient.connect(t, nil, s.endpoint())
+	s.do(t, "CONFIG", "SET", "maxmemory", s.infoInt("used_memory")+freeMemory)
+
+	var wg sync.WaitGroup
+	for caller := range callers {
+		wg.Go(func() {
+			for i := range namesPerCaller {
+				name := fmt.Sprintf("%0*d", nameLength, caller*namesPerCaller+i)
+				if err := tryLockAndRelease(t.Context(), lockKinds[i%len(lockKinds)].new(p, name)); err != nil {
+					t.Errorf("name %d of caller %d: %v", i, caller, errors.Unwrap(err))
+					return
+				}
+			}
+		})
+	}
+	wg.Wait()
+
+	// A call that was sent twice may leave a token behind for a few seconds.
+	if keys := s.do(t, "DBSIZE").(int64); keys > callers*namesPerCaller/10 {
+		t.Errorf("%d keys are left after all locks were released", keys)
+	}
+}
+
+func TestReadOnlyReplicaIsTemporaryFailure(t *testing.T) {
+	t.Parallel()
+	forEachClient(t, func(t *testing.T, c client) {
+		servers := startServers(t, 3, nil)
+		primary, replica, chained := servers[0], servers[1], servers[2]
+		replica.follow(t, primary)
+		chained.follow(t, replica)
+
+		var waiters []*waiter
+		for minReplicas := range 2 {
+			p := c.connect(t, &redlatch.Options{MinReplicas: minReplicas}, replica.endpoint())
+			mutex := p.Mutex(fmt.Sprint("MinReplicas=", minReplicas))
+			mustFailTemporarily(t, mutex, "READONLY")
+			waiters = append(waiters, startWaiter(t, redlatch.WaitForReady(mutex)))
+		}
+
+		replica.do(t, "REPLICAOF", "NO", "ONE")
+		for _, w := range waiters {
+			mustRelease(t, w.mustAcquire(t))
+		}
+	})
+}
+
+// A managed service fails over by pointing its address at the new primary. Existing connections stay with the
+// old one, which now rejects writes. go-redis then reconnects by itself; the other clients need a limit on
+// the lifetime of their connections.
+func TestLeasesSurviveAddressMovingToNewPrimary(t *testing.T) {
+	t.Parallel()
+	forEachClient(t, func(t *testing.T, c client) {
+		servers := startServers(t, 2, nil)
+		oldPrimary, newPrimary := servers[0], servers[1]
+		address, err := proxy.Start(oldPrimary.Addr())
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(address.Close)
+
+		e := endpointAt(address.Addr())
+		e.connLifetime = 3 * time.Second
+		p := c.connect(t, frequentExtensions(), e)
+		leases := lockEachKind(t, p, "held")
+
+		newPrimary.follow(t, oldPrimary)
+		newPrimary.do(t, "REPLICAOF", "NO", "ONE")
+		oldPrimary.follow(t, newPrimary)
+		mustFailTemporarily(t, p.Mutex("free"), "READONLY")
+		address.Redirect(newPrimary.Addr())
+
+		awaitExtension(t, leases...)
+		mustRelease(t, mustLock(t, redlatch.WaitForReady(p.Mutex("free"))))
+		mustBeRefused(t, c.connect(t, nil, newPrimary.endpoint()).Mutex("held/mutex"))
+	})
+}
+
+// Over TLS, no client can see that the server has closed an idle connection until it uses it.
+func TestClosedTLSConnectionsFailNoCall(t *testing.T) {
+	t.Parallel()
+	forEachClient(t, func(t *testing.T, c client) {
+		s := startServer(t)
+		e := terminateTLS(t, s)
+		p := c.connect(t, noPolling(), e)
+		lease := mustLock(t, p.Mutex("held"))
+		w := startWaiter(t, c.connect(t, noPolling(), e).Mutex("held"))
+		awaitWaiters(t, p.Mutex("held"), 1)
+
+		for range 3 {
+			var wg sync.WaitGroup
+			for i := range 100 { // enough to open several connections
+				wg.Go(func() {
+					if err := tryLockAndRelease(t.Context(), p.Mutex(fmt.Sprint(i))); err != nil {
+						t.Error(err)
+					}
+				})
+			}
+			wg.Wait()
+
+			if s.do(t, "CLIENT", "KILL", "TYPE", "normal") == int64(0) {
+				t.Fatal("the server had no connection to close")
+			}
+			s.do(t, "CLIENT", "KILL", "TYPE", "pubsub")
+		}
+
+		mustRelease(t, lease)
+		mustRelease(t, w.mustAcquire(t))
+	})
+}
+
+// terminateTLS puts a TLS proxy in front of s, which needs no certificate files inside a container.
+func terminateTLS(t *testing.T, s *server) endpoint {
+	certified := httptest.NewTLSServer(nil) // only for its certificate, which is valid for 127.0.0.1
+	certified.Close()
+	listener, err := tls.Listen("tcp", "127.0.0.1:0", &tls.Config{Certificates: certified.TLS.Certificates})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { listener.Close() })
+
+	forward := func(to, from net.Conn) {
+		_, _ = io.Copy(to, from)
+		to.Close()
+	}
+	go func() {
+		for {
+			downstream, err := listener.Accept()
+			if err != nil {
+				return
+			}
+			upstream, err := net.Dial("tcp", s.Addr())
+			if err != nil {
+				downstream.Close()
+				continue
+			}
+			go forward(upstream, downstream)
+			go forward(downstream, upstream)
+		}
+	}()
+
+	e := endpointAt(listener.Addr().String())
+	e.tls = &tls.Config{RootCAs: certified.Client().Transport.(*http.Transport).TLSClientConfig.RootCAs}
+	return e
+}
+
+// How many connections a client opens depends on how many batches happen to overlap, so two runs never match
+// exactly. What must hold is that the same bound applies whatever the number of TTLs.
+func TestWaitersWithDifferentTTLsShareConnections(t *testing.T) {
+	t.Parallel()
+	const (
+		numWaiters     = 200
+		maxConnections = tuning.MaxBatchesInFlight + tuning.MaxResendsInFlight + 2
+	)
+	forEachClient(t, func(t *testing.T, c client) {
+		s := startServer(t)
+		for _, numTTLs := range []int{1, numWaiters} {
+			t.Run(fmt.Sprint(numTTLs, " TTLs"), func(t *testing.T) {
+				e := s.endpoint()
+				e.username, e.password = fmt.Sprint("user", numTTLs), "secret"
+				s.do(t, "ACL", "SETUSER", e.username, "on", ">secret", "+@all", "~*", "&*")
+				p := c.connect(t, nil, e)
+
+				for i := range numWaiters {
+					name := fmt.Sprint(e.username, "/", i)
+					s.do(t, "SET", name, "another holder")
+					mutex, err := p.Mutex(name).With(redlatch.LockOptions{TTL: time.Minute * time.Duration(1+i%numTTLs)})
+					if err != nil {
+						t.Fatal(err)
+					}
+					startWaiter(t, mutex)
+				}
+				eventually(t, "all waiters are queued and subscribed", func() bool {
+					queues := s.control.Keys(t.Context(), "{"+e.username+"/*}:queue").Val()
+					return len(queues) == numWaiters && strings.Contains(s.control.ClientList(t.Context()).Val(), " sub=1 ")
+				})
+
+				list := s.control.ClientList(t.Context()).Val()
+				connections, subscriptions := strings.Count(list, " user="+e.username+" "), strings.Count(list, " sub=1 ")
+				t.Logf("%d connections, including %d for the subscription", connections, subscriptions)
+				if connections > maxConnections || subscriptions != 1 {
+					t.Errorf("want at most %d connections, and one subscription", maxConnections)
+				}
+			})
+		}
+	})
+}
