@@ -98,8 +98,8 @@ func (n *node) decode(r result) Reply {
 	switch {
 	case count == 0, reply.Status < Refused, reply.Status > revoked:
 		return failed(unexpectedReply(r.value))
-	case reply.Status == OK && r.unreplicated:
-		return failed(n.client.replicationError())
+	case reply.Status == OK && r.replicationErr != nil:
+		return failed(r.replicationErr)
 	case reply.Status == OK:
 		reply.Token = fields[1]
 		if count > 2 {

@@ -60,6 +60,10 @@ func (h *health) recordResponse(resp response, took time.Duration) {
 			return
 		}
 	}
+	if resp.replicationErr != nil {
+		h.recordFailure(resp.replicationErr)
+		return
+	}
 	h.recordSuccess()
 }
 

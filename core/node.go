@@ -1,6 +1,7 @@
 package core
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -28,9 +29,9 @@ type result struct {
 	err    error
 	sentAt Instant // the server ran the call after this
 
-	mayHaveRun   bool // false if the call was never sent, or was rejected
-	strayCopy    bool // a copy of the call went unanswered; it may have run, or may still run
-	unreplicated bool // too few replicas acknowledged the call's write
+	mayHaveRun     bool  // false if the call was never sent, or was rejected
+	strayCopy      bool  // a copy of the call went unanswered; it may have run, or may still run
+	replicationErr error // why the call's write does not count, if too few replicas have acknowledged it
 }
 
 // A lane separates traffic that must not delay other traffic: a burst of acquisitions must never hold
@@ -93,8 +94,8 @@ func (n *node) sendAndWait(lane lane, c call) result {
 
 // A response is what a server answered to a batch of calls.
 type response struct {
-	replies    []any // one for each call: a value, or the server's error
-	replicated bool  // enough replicas acknowledged the writes, or none had to
+	replies        []any // one for each call: a value, or the server's error
+	replicationErr error // nil if enough replicas acknowledged the writes, or none had to
 }
 
 // execute runs a batch with EVALSHA, and then repeats with EVAL the calls whose script the server had
@@ -125,7 +126,7 @@ func (n *node) execute(ctx context.Context, calls []*call, pipelined bool) (resp
 			resp.replies[i], retried.replies = retried.replies[0], retried.replies[1:]
 		}
 	}
-	resp.replicated = resp.replicated && retried.replicated
+	resp.replicationErr = cmp.Or(resp.replicationErr, retried.replicationErr)
 	return resp, nil
 }
 
@@ -144,15 +145,11 @@ func (n *node) evaluate(ctx context.Context, calls []*call, command string, pipe
 		}
 	}
 
-	resp := response{replicated: true}
+	var resp response
 	var err error
-	replicas := n.client.opts.MinReplicas
 	switch {
-	case replicas > 0 && slices.ContainsFunc(calls, func(c *call) bool { return c.replicate }):
-		var acknowledged int
-		waiter := n.scripter.(ReplicaWaiter)
-		resp.replies, acknowledged, err = waiter.PipelineAndWait(ctx, requests, replicas, n.client.replicaTimeout())
-		resp.replicated = acknowledged >= replicas
+	case n.client.opts.MinReplicas > 0 && slices.ContainsFunc(calls, func(c *call) bool { return c.replicate }):
+		resp, err = n.evaluateAndWait(ctx, requests)
 	case pipelined:
 		resp.replies, err = n.scripter.(Pipeliner).Pipeline(ctx, requests)
 	default:
@@ -183,19 +180,32 @@ func (n *node) evaluateOne(ctx context.Context, c Call) ([]any, error) {
 	}
 }
 
+// evaluateAndWait sends calls whose writes count only once enough replicas have acknowledged them.
+func (n *node) evaluateAndWait(ctx context.Context, calls []Call) (response, error) {
+	replicas, timeout := n.client.opts.MinReplicas, n.client.replicaTimeout()
+	replies, acknowledged, err := n.scripter.(ReplicaWaiter).PipelineAndWait(ctx, calls, replicas, timeout)
+
+	resp := response{replies: replies}
+	switch {
+	case len(replies) > 0 && failure.Reply(err) != "":
+		// The calls have run, and their replies say what there is to undo or why a replica refused them.
+		resp.replicationErr = fmt.Errorf("%w (Options.MinReplicas needs the command WAIT)", err)
+	case err != nil:
+		return response{}, err
+	case acknowledged < replicas:
+		// This is the code with which the server itself refuses writes for lack of replicas.
+		resp.replicationErr = fmt.Errorf(
+			"NOREPLICAS fewer than %d replicas (Options.MinReplicas) acknowledged the write within %v", replicas, timeout)
+	}
+	return resp, nil
+}
+
 // replicaTimeout returns the timeout of the WAIT command, or 0 if none is sent.
 func (c *Client) replicaTimeout() time.Duration {
 	if c.opts.MinReplicas == 0 {
 		return 0
 	}
 	return c.opts.Timeout / 4
-}
-
-// replicationError is the failure of a write that too few replicas acknowledged. It borrows the code with
-// which the server itself refuses writes for lack of replicas.
-func (c *Client) replicationError() error {
-	return fmt.Errorf("NOREPLICAS fewer than %d replicas (Options.MinReplicas) acknowledged the write within %v",
-		c.opts.MinReplicas, c.replicaTimeout())
 }
 
 // wrap returns err as a failure of this node.

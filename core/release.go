@@ -95,7 +95,7 @@ func (r *release) newCall() call {
 }
 
 func (r *release) firstTryCompleted(res result) {
-	res.unreplicated = false // a release that a failover forgets only makes others wait
+	res.replicationErr = nil // a release that a failover forgets only makes others wait
 	reply := r.node.decode(res)
 	if reply.Status == Refused && res.strayCopy {
 		reply.Status = OK // an earlier copy may have released the lock, so this proves no loss

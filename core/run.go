@@ -105,8 +105,8 @@ func (n *node) export(r result) Result {
 	switch {
 	case r.err != nil:
 		return Result{Err: n.wrap(r.err)}
-	case r.unreplicated:
-		return Result{Err: n.wrap(n.client.replicationError())}
+	case r.replicationErr != nil:
+		return Result{Err: n.wrap(r.replicationErr)}
 	default:
 		return Result{Value: bytesToStrings(r.value), Repeated: r.strayCopy}
 	}

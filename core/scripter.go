@@ -83,7 +83,8 @@ type Subscriber interface {
 type ReplicaWaiter interface {
 	// PipelineAndWait is like [Pipeliner].Pipeline, but follows the calls with "WAIT replicas timeout"
 	// on the same connection, and returns that command's reply as acknowledged. WAIT blocks its
-	// connection, so nothing else may be using that connection meanwhile.
+	// connection, so nothing else may be using that connection meanwhile. If the server answers
+	// WAIT with an error, that is returned as err together with the calls' replies.
 	PipelineAndWait(ctx context.Context, calls []Call, replicas int, timeout time.Duration) (
 		replies []any, acknowledged int, err error)
 }
