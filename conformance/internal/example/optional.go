@@ -48,7 +48,7 @@ func (s FullScripter) PipelineAndWait(
 		return nil, 0, err
 	}
 	if err, isError := replies[len(calls)].(error); isError {
-		return nil, 0, err
+		return replies[:len(calls)], 0, err
 	}
 	acknowledged, _ := replies[len(calls)].(int64)
 	return replies[:len(calls)], int(acknowledged), nil
