@@ -1,0 +1,187 @@
+//go:build go1.25
+
+package core_test
+
+import (
+	"context"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/redlatch/redlatch/core"
+	"github.com/redlatch/redlatch/internal/fake"
+	"github.com/redlatch/redlatch/internal/solo"
+	"github.com/redlatch/redlatch/internal/tuning"
+	"github.com/redlatch/redlatch/internal/want"
+	"github.com/redlatch/redlatch/observe"
+	"github.com/redlatch/redlatch/redlock"
+	"github.com/redlatch/redlatch/semaphore"
+)
+
+// lockMany starts count calls of Lock, one after another.
+func lockMany(ctx context.Context, l core.Locker, count int) (calls []*fake.Pending) {
+	for range count {
+		calls = append(calls, fake.Go(ctx, l.Lock))
+	}
+	return calls
+}
+
+// waitersOn returns how many different IDs have asked the node for a lock.
+func waitersOn(node *fake.Node) int {
+	seen := map[string]bool{}
+	for _, call := range node.Calls("acquire") {
+		seen[call.ID()] = true
+	}
+	return len(seen)
+}
+
+func TestProcessQueuesOnlyAsManyWaitersAsFitIntoTheLock(t *testing.T) {
+	for waiters, newLock := range map[int]func(*core.Client) core.Locker{
+		1: func(c *core.Client) core.Locker { return redlock.NewMutex(c, "m") },
+		3: func(c *core.Client) core.Locker {
+			s, _ := semaphore.New(c, "s", 7)
+			twoPermits, _ := s.LockerN(2)
+			return twoPermits
+		},
+		tuning.MaxWaitersPerLock: func(c *core.Client) core.Locker { return redlock.NewRWMutex(c, "rw").RLocker() },
+	} {
+		fake.Run(t, func(t *testing.T) {
+			node := fake.NewNode()
+			node.On("acquire", fake.Queue(1))
+			ctx, cancel := context.WithCancel(t.Context())
+			lockMany(ctx, newLock(fake.NewClient(t, nil, node)), 100)
+			want.Equal(t, "waiters", waitersOn(node), waiters)
+
+			cancel()
+			fake.Sleep(0)
+			want.Equal(t, "waiters that left", node.Count("release"), waiters)
+		})
+	}
+}
+
+func TestCallersWithDifferentNeedsQueueSeparately(t *testing.T) {
+	fake.Run(t, func(t *testing.T) {
+		node := fake.NewNode()
+		node.On("acquire", fake.Queue(1))
+		client := fake.NewClient(t, nil, node)
+		m, rw := redlock.NewMutex(client, "m"), redlock.NewRWMutex(client, "m")
+
+		locks := []core.Locker{m, redlock.NewMutex(client, "other"), rw, rw.RLocker()}
+		for _, opts := range []core.LockOptions{
+			{MinValidity: time.Second},
+			{ExtensionCadence: time.Second},
+			{Expiry: time.Minute, ExtensionCadence: 10 * time.Second, MinValidity: 15 * time.Second},
+		} {
+			derived, err := m.With(opts)
+			want.NoError(t, err)
+			locks = append(locks, derived)
+		}
+		for _, l := range locks {
+			fake.Go(t.Context(), l.Lock)
+		}
+		fake.Go(solo.Request(t.Context()), m.Lock)
+		want.Equal(t, "waiters", waitersOn(node), len(locks)+1)
+	})
+}
+
+func TestNextCallerInheritsTheAttemptOfOneThatGivesUp(t *testing.T) {
+	fake.Run(t, func(t *testing.T) {
+		node := fake.NewNode()
+		node.On("acquire", fake.After(50*ms, grant), grant)
+		m := newMutex(t, nil, node)
+		impatient, patient := fake.Go(fake.Timeout(t, 10*ms), m.Lock), fake.Go(t.Context(), m.Lock)
+
+		want.ErrorIs(t, impatient.Err(), context.DeadlineExceeded)
+		want.Equal(t, "time of the failure", fake.Now(), 10*ms)
+		patient.Lease(t)
+		want.Equal(t, "waiters", waitersOn(node), 1)
+		want.Equal(t, "releases", node.Count("release"), 0)
+	})
+}
+
+func TestOutageFailsOnlyCallersThatHaveNotWaited(t *testing.T) {
+	fake.Run(t, func(t *testing.T) {
+		node := fake.NewNode()
+		m := newMutex(t, nil, node)
+		node.On("acquire", fake.Queue(1))
+		waiting := lockMany(t.Context(), m, 2)
+
+		node.On("acquire", fake.NoAuth)
+		fake.Sleep(time.Second)
+		want.ErrorContains(t, fake.Go(t.Context(), m.Lock).Err(), "NOAUTH")
+
+		node.On("acquire", grant)
+		want.NoError(t, waiting[0].Lease(t).Release(t.Context()))
+		waiting[1].Lease(t)
+	})
+}
+
+func TestHopelessErrorEndsEveryWait(t *testing.T) {
+	fake.Run(t, func(t *testing.T) {
+		node := fake.NewNode()
+		waiter := startWaiter(t, nil, node)
+		node.On("acquire", fake.WrongType)
+		want.ErrorContains(t, waiter.Err(), "WRONGTYPE")
+	})
+}
+
+func TestLockWaitsOutASlotMigration(t *testing.T) {
+	fake.Run(t, func(t *testing.T) {
+		node := fake.NewNode()
+		node.On("acquire", fake.Error("TRYAGAIN Multiple keys request during rehashing of slot"), grant)
+		fake.Lock(t, newMutex(t, nil, node))
+	})
+}
+
+func TestWaitingEvents(t *testing.T) {
+	fake.Run(t, func(t *testing.T) {
+		var events fake.Events
+		node := fake.NewNode()
+		at := func(position int) fake.Handler { return fake.Reply([]any{int(core.Queued), 1, position, -1, 1}) }
+		node.On("acquire", fake.After(10*ms, at(3)), at(3), at(1), grant)
+		fake.Lock(t, newMutex(t, &core.Options{Observer: events.Observe}, node.Basic()))
+
+		got := events.Of(observe.Waiting, observe.Moved, observe.Notified, observe.Acquired)
+		if len(got) != 4 || got[0].Kind != observe.Waiting {
+			t.Fatalf("events = %+v, want Waiting, Moved twice, and Acquired", got)
+		}
+		want.Equal(t, "positions", []int{got[1].Position, got[2].Position}, []int{3, 1})
+		want.Equal(t, "Took and Waited", []time.Duration{got[3].Took, got[3].Waited}, []time.Duration{310 * ms, 300 * ms})
+	})
+}
+
+func TestConcurrentCallersExcludeEachOther(t *testing.T) {
+	fake.Run(t, func(t *testing.T) {
+		node := fake.NewMutexNode()
+		mutexes := []*redlock.Mutex{newMutex(t, nil, node), newMutex(t, nil, node)}
+
+		var wg sync.WaitGroup
+		var lastToken, grants, timeouts atomic.Int64
+		for i := range 20 {
+			wg.Go(func() {
+				for range 10 {
+					lease, err := mutexes[i%2].Lock(fake.Timeout(t, time.Duration(1+i)*ms))
+					if err != nil {
+						timeouts.Add(1)
+						continue
+					}
+					grants.Add(1)
+					previous := lastToken.Swap(lease.Token())
+					time.Sleep(ms)
+					if previous >= lease.Token() || lastToken.Load() != lease.Token() {
+						t.Errorf("token %d followed %d, and then %d held the lock", lease.Token(), previous, lastToken.Load())
+					}
+					want.Equal(t, "Release", lease.Release(t.Context()), nil)
+				}
+			})
+		}
+		wg.Wait()
+
+		if grants.Load() == 0 || timeouts.Load() == 0 {
+			t.Errorf("%d grants and %d timeouts, want some of each", grants.Load(), timeouts.Load())
+		}
+		fake.Sleep(0)
+		want.NoError(t, tryLockErr(t, mutexes[0])) // no abandoned attempt has kept the lock
+	})
+}

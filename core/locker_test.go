@@ -1,0 +1,104 @@
+//go:build go1.25
+
+package core_test
+
+import (
+	"context"
+	"errors"
+	"testing"
+
+	"github.com/redlatch/redlatch/core"
+	"github.com/redlatch/redlatch/internal/fake"
+	"github.com/redlatch/redlatch/internal/want"
+	"github.com/redlatch/redlatch/observe"
+	"github.com/redlatch/redlatch/redlock"
+	"github.com/redlatch/redlatch/semaphore"
+)
+
+type wrappedLocker struct{ core.Locker }
+
+func (w wrappedLocker) Unwrap() core.Locker { return w.Locker }
+
+// A customLocker is always free.
+type customLocker struct{ name string }
+
+func (c *customLocker) Name() string                                     { return c.name }
+func (c *customLocker) TryLock(ctx context.Context) (*core.Lease, error) { return c.Lock(ctx) }
+
+func (c *customLocker) Lock(ctx context.Context) (*core.Lease, error) {
+	lease, _ := core.NewLease(ctx, core.LeaseConfig{Lock: c})
+	return lease, nil
+}
+
+func TestDeadlock(t *testing.T) {
+	fake.Run(t, func(t *testing.T) {
+		node := fake.NewNode()
+		client := fake.NewClient(t, nil, node)
+		m, rw, custom := redlock.NewMutex(client, "m"), redlock.NewRWMutex(client, "m"), &customLocker{"m"}
+		s, _ := semaphore.New(client, "m", 2)
+		twoPermits, _ := s.LockerN(2)
+
+		type held = []core.Locker
+		for name, tt := range map[string]struct {
+			held      held
+			wanted    core.Locker
+			deadlocks bool
+		}{
+			"same mutex":             {held{m}, m, true},
+			"further out":            {held{m, rw}, m, true},
+			"wrapped":                {held{m}, wrappedLocker{m}, true},
+			"another client":         {held{m}, newMutex(t, nil, node), true},
+			"another server":         {held{m}, newMutex(t, nil, fake.NewNode()), false},
+			"another name":           {held{m}, redlock.NewMutex(client, "other"), false},
+			"another type":           {held{m}, twoPermits, false},
+			"reader after reader":    {held{rw.RLocker()}, rw.RLocker(), false},
+			"writer after reader":    {held{rw.RLocker()}, rw, true},
+			"reader after writer":    {held{rw}, rw.RLocker(), true},
+			"last permit":            {held{s.Locker()}, s.Locker(), false},
+			"one permit too many":    {held{s.Locker(), s.Locker()}, s.Locker(), true},
+			"two permits after one":  {held{s.Locker()}, twoPermits, true},
+			"same custom Locker":     {held{custom}, custom, true},
+			"similar custom Lockers": {held{custom}, &customLocker{"m"}, false},
+		} {
+			ctx := t.Context()
+			for _, l := range tt.held {
+				lease := fake.Lock(t, l)
+				ctx = lease.Bind(lease.Bind(ctx)) // a lease that is carried twice counts once
+			}
+			want.Equal(t, name, errors.Is(core.Deadlock(ctx, tt.wanted), core.ErrDeadlock), tt.deadlocks)
+		}
+	})
+}
+
+func TestLockDetectsDeadlockOnlyWhileTheLeaseIsCarriedAndLive(t *testing.T) {
+	fake.Run(t, func(t *testing.T) {
+		var events fake.Events
+		m := newMutex(t, &core.Options{Observer: events.Observe}, fake.NewNode())
+		group := core.JoinLeases(t.Context(), fake.Lock(t, m))
+		ctx := context.WithoutCancel(group.Context())
+
+		want.ErrorIs(t, fake.Go(ctx, m.Lock).Err(), core.ErrDeadlock)
+		want.Equal(t, "events", events.Summary(observe.NotAcquired), []string{"not acquired: deadlock"})
+		want.NoError(t, fake.Go(core.WithoutLeases(ctx), m.Lock).Err())
+
+		want.NoError(t, group.Release(t.Context()))
+		want.NoError(t, fake.Go(ctx, m.Lock).Err())
+	})
+}
+
+func TestSecondReadLockDeadlocksBehindALocalWriter(t *testing.T) {
+	fake.Run(t, func(t *testing.T) {
+		node := fake.NewNode()
+		client := fake.NewClient(t, nil, node)
+		rw := redlock.NewRWMutex(client, "m")
+		reading := fake.Lock(t, rw.RLocker()).Context()
+
+		node.On("acquire", fake.Queue(1))
+		fake.Go(t.Context(), rw.RLock)
+		fake.Go(t.Context(), redlock.NewRWMutex(client, "other").Lock)
+		want.NoError(t, core.Deadlock(reading, rw.RLocker()))
+
+		fake.Go(t.Context(), rw.Lock)
+		want.ErrorIs(t, core.Deadlock(reading, rw.RLocker()), core.ErrDeadlock)
+	})
+}

@@ -1,0 +1,172 @@
+//go:build go1.25
+
+package core_test
+
+import (
+	"context"
+	"testing"
+	"time"
+
+	"github.com/redlatch/redlatch/core"
+	"github.com/redlatch/redlatch/internal/fake"
+	"github.com/redlatch/redlatch/internal/want"
+	"github.com/redlatch/redlatch/observe"
+)
+
+func TestFixedTTLIsNeitherExtendedNorReleased(t *testing.T) {
+	fake.Run(t, func(t *testing.T) {
+		var events fake.Events
+		node := fake.NewNode()
+		lease := fake.Lock(t, withTTL(t, newMutex(t, &core.Options{Observer: events.Observe}, node), time.Second))
+
+		want.Equal(t, "end of the lease", awaitEnd(t, lease), 988*ms)
+		want.ErrorIs(t, cause(lease), core.ErrLost, core.ErrExpired)
+		want.Equal(t, "further calls", node.Count("extend")+node.Count("release"), 0)
+		want.Equal(t, "events", events.Summary(observe.Lost, observe.Released), []string{"released: expired"})
+		want.Equal(t, "Fixed", events.Of(observe.Acquired)[0].Fixed, true)
+	})
+}
+
+func TestConfirmDoesNotExtendAFixedTTL(t *testing.T) {
+	fake.Run(t, func(t *testing.T) {
+		node := fake.NewNode()
+		lease := fake.Lock(t, withTTL(t, newMutex(t, nil, node), time.Second))
+		fake.Sleep(500 * ms)
+		want.NoError(t, lease.Confirm(t.Context()))
+		want.Equal(t, "TTL", node.Last("extend").Arg(extendTTL), "0")
+		want.Equal(t, "end of the lease", awaitEnd(t, lease), 988*ms)
+	})
+}
+
+func TestExtend(t *testing.T) {
+	for name, tt := range map[string]struct {
+		ttl   time.Duration
+		reply fake.Handler
+		fails bool
+		end   time.Duration
+	}{
+		"longer":          {20 * time.Second, fake.After(50*ms, fake.OK), false, 20798 * ms},
+		"shorter":         {time.Second, fake.After(50*ms, fake.OK), false, 1988 * ms},
+		"longer, failed":  {20 * time.Second, fake.Loading, true, 9898 * ms},
+		"shorter, failed": {time.Second, fake.Loading, true, 1988 * ms},
+		"shorter, hung":   {time.Second, fake.Hang, true, 1988 * ms},
+		"lock missing":    {20 * time.Second, fake.Refuse, true, time.Second},
+	} {
+		fake.Subtest(t, name, func(t *testing.T) {
+			node := fake.NewNode()
+			node.On("setttl", tt.reply)
+			lease := fake.Lock(t, withTTL(t, newMutex(t, nil, node), 10*time.Second))
+			fake.Sleep(time.Second)
+
+			ended := make(chan time.Duration, 1)
+			context.AfterFunc(lease.Context(), func() { ended <- fake.Now() })
+			want.Equal(t, "failed", lease.Extend(t.Context(), tt.ttl) != nil, tt.fails)
+			want.Equal(t, "end of the lease", <-ended, tt.end)
+		})
+	}
+}
+
+func TestLatestExtendDecides(t *testing.T) {
+	fake.Run(t, func(t *testing.T) {
+		node := fake.NewNode()
+		node.On("setttl", fake.After(50*ms, fake.OK), fake.OK)
+		lease := fake.Lock(t, withTTL(t, newMutex(t, nil, node), 10*time.Second))
+
+		go lease.Extend(t.Context(), time.Minute)
+		fake.Sleep(0)
+		want.NoError(t, lease.Extend(t.Context(), time.Second))
+		want.Equal(t, "end of the lease", awaitEnd(t, lease), 988*ms)
+
+		calls := node.Calls("setttl")
+		want.Equal(t, "first call", calls[0].Args[1:], []string{"60000", "65000", "1"})
+		want.Equal(t, "second call", calls[1].Args[1:], []string{"1000", "6000", "2"})
+		want.Equal(t, "keys", calls[1].Keys, node.Last("acquire").Keys)
+	})
+}
+
+func TestLeaseRejectsInvalidDurations(t *testing.T) {
+	fake.Run(t, func(t *testing.T) {
+		node := fake.NewNode()
+		m := newMutex(t, &core.Options{RestartGuard: time.Minute}, node)
+		automatic, fixed := fake.Lock(t, m), fake.Lock(t, withTTL(t, m, time.Second))
+
+		want.ErrorIs(t, automatic.Extend(t.Context(), time.Second), core.ErrInvalid)
+		want.ErrorIs(t, fixed.Extend(t.Context(), 9*ms), core.ErrInvalid)
+		want.ErrorIs(t, fixed.Extend(t.Context(), 2*time.Minute), core.ErrInvalid)
+		want.ErrorIs(t, fixed.HoldAtLeast(t.Context(), 0), core.ErrInvalid)
+		want.ErrorIs(t, fixed.HoldAtMost(0), core.ErrInvalid)
+		want.Equal(t, "calls", node.Count("setttl")+node.Count("extend"), 0)
+	})
+}
+
+func TestReleaseKeepsTheLockForTheRestOfTheMinimumHold(t *testing.T) {
+	for heldFor, minHold := range map[time.Duration]string{2 * time.Second: "3000", 6 * time.Second: ""} {
+		fake.Run(t, func(t *testing.T) {
+			node := fake.NewNode()
+			lease := fake.Lock(t, newMutex(t, nil, node))
+			fake.Sleep(heldFor)
+			want.NoError(t, lease.HoldAtLeast(t.Context(), 5*time.Second))
+			want.NoError(t, lease.HoldAtLeast(t.Context(), time.Second)) // does not shorten it
+
+			want.NoError(t, lease.Release(t.Context()))
+			want.Equal(t, "rest of the minimum", node.Last("release").Arg(releaseMinHold), minHold)
+			want.Equal(t, "extensions", node.Count("extend"), 0)
+		})
+	}
+}
+
+func TestMinimumHoldBeyondTheDeadlineIsStoredAtOnce(t *testing.T) {
+	fake.Run(t, func(t *testing.T) {
+		node := fake.NewNode()
+		lease := fake.Lock(t, withTTL(t, newMutex(t, nil, node), time.Minute))
+		fake.Sleep(time.Second)
+		want.NoError(t, lease.HoldAtLeast(t.Context(), time.Hour))
+		want.Equal(t, "TTL", node.Last("extend").Arg(extendTTL), "3599000")
+
+		want.NoError(t, lease.Extend(t.Context(), time.Second))
+		want.Equal(t, "TTL after Extend", node.Last("setttl").Arg(extendTTL), "3599000")
+		want.Equal(t, "end of the lease", awaitEnd(t, lease), 1988*ms)
+	})
+}
+
+func TestOverdueLockIsKeptUntilTheHolderReleasesIt(t *testing.T) {
+	fake.Run(t, func(t *testing.T) {
+		node := fake.NewNode()
+		lease := fake.Lock(t, newMutex(t, nil, node))
+		want.NoError(t, lease.HoldAtMost(5*time.Second))
+		fake.Sleep(time.Second)
+		want.NoError(t, lease.HoldAtMost(15*time.Second))
+		want.Equal(t, "end of the lease", awaitEnd(t, lease), 15*time.Second)
+
+		fake.Sleep(10 * time.Second)
+		want.ErrorIs(t, lease.Release(t.Context()), core.ErrLost, core.ErrOverdue)
+		want.Equal(t, "extensions", node.Millis("extend"), []int{10000})
+		want.Equal(t, "releases", node.Millis("release"), []int{25000})
+	})
+}
+
+func TestLeaseEvents(t *testing.T) {
+	fake.Run(t, func(t *testing.T) {
+		var events fake.Events
+		node := fake.NewNode()
+		node.On("acquire", fake.After(10*ms, grant))
+		node.On("release", fake.After(10*ms, fake.OK))
+		ctx, cancel := context.WithCancel(context.WithValue(t.Context(), userKey{}, "alice"))
+		lease := fake.Go(ctx, newMutex(t, &core.Options{Observer: events.Observe}, node).Lock).Lease(t)
+		cancel()
+		fake.Sleep(time.Second)
+		want.NoError(t, lease.Release(t.Context()))
+
+		got := events.Of(observe.Acquired, observe.Released)
+		for i := range got {
+			want.Equal(t, "context value", got[i].Context.Value(userKey{}), "alice")
+			want.NoError(t, got[i].Context.Err())
+			got[i].Context, got[i].Time = nil, time.Time{}
+		}
+		acquired := observe.Event{Lock: "m", Type: "mutex", ID: node.Last("acquire").ID(), Token: fake.Token, Node: -1}
+		released := acquired
+		acquired.Kind, acquired.Took, acquired.Validity = observe.Acquired, 10*ms, defaultValidity-10*ms
+		released.Kind, released.Took = observe.Released, time.Second
+		want.Equal(t, "events", got, []observe.Event{acquired, released})
+	})
+}

@@ -1,0 +1,127 @@
+//go:build go1.25
+
+package core_test
+
+import (
+	"context"
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/redlatch/redlatch/core"
+	"github.com/redlatch/redlatch/internal/fake"
+	"github.com/redlatch/redlatch/internal/want"
+	"github.com/redlatch/redlatch/redlock"
+)
+
+func TestOnlyUncachedScriptsAreSentAgain(t *testing.T) {
+	fake.Run(t, func(t *testing.T) {
+		node := fake.NewNode()
+		client := fake.NewClient(t, nil, node)
+		occupyAllSlots(t, client, node, fake.After(10*ms, grant))
+
+		noScript := fake.Reply(core.ErrNoScript)
+		node.On("acquire", noScript, fake.Grant(2), noScript, fake.Grant(1), fake.Grant(3))
+		for i, call := range tryLockMany(t, client, "m", 3) {
+			want.Equal(t, "token", call.Lease(t).Token(), int64(i+1))
+		}
+		want.Equal(t, "size of the second batch", node.Last("acquire").BatchSize, 2)
+	})
+}
+
+func TestAdapterPanicIsANodeError(t *testing.T) {
+	fake.Run(t, func(t *testing.T) {
+		node := fake.NewNode()
+		node.On("acquire", func(fake.Call) any { panic("boom") }, grant)
+		m := newMutex(t, nil, node)
+
+		want.ErrorContains(t, tryLockErr(t, m), "node 0: the Redis client panicked: boom")
+		want.NoError(t, tryLockErr(t, m))
+	})
+}
+
+type panickingHints struct{ *fake.Node }
+
+func (panickingHints) Route(string) (string, bool) { panic("Route") }
+func (panickingHints) Addr() string                { panic("Addr") }
+func (panickingHints) Refresh()                    { panic("Refresh") }
+
+func TestPanicsInHintsAreIgnored(t *testing.T) {
+	fake.Run(t, func(t *testing.T) {
+		node := fake.NewNode()
+		node.On("acquire", fake.Unreachable, grant)
+		m := newMutex(t, nil, panickingHints{node})
+
+		want.ErrorContains(t, tryLockErr(t, m), "node 0: dial tcp")
+		want.NoError(t, tryLockErr(t, m))
+	})
+}
+
+type droppingPipeliner struct{ *fake.Node }
+
+func (droppingPipeliner) Pipeline(context.Context, []core.Call) ([]any, error) { return nil, nil }
+
+func TestMissingRepliesAreAnError(t *testing.T) {
+	fake.Run(t, func(t *testing.T) {
+		err := tryLockErr(t, newMutex(t, nil, droppingPipeliner{fake.NewNode()}))
+		want.ErrorContains(t, err, "the adapter returned 0 replies for 1 calls")
+	})
+}
+
+func TestMalformedReplyIsNoGrant(t *testing.T) {
+	for _, reply := range []any{nil, "OK", -1, 4, []any{}, []any{1, "2"}, []any{1, 2, 3, 4, 5, 6}} {
+		fake.Subtest(t, fmt.Sprint(reply), func(t *testing.T) {
+			node := fake.NewNode()
+			node.On("acquire", fake.Reply(reply))
+			err := tryLockErr(t, newMutex(t, nil, node))
+			want.ErrorIs(t, err, core.ErrInvalid)
+			want.ErrorContains(t, err, "unexpected reply")
+		})
+	}
+}
+
+func TestGrantNeedsEnoughReplicas(t *testing.T) {
+	fake.Run(t, func(t *testing.T) {
+		node := fake.NewNode()
+		m := newMutex(t, &core.Options{MinReplicas: 2}, node)
+
+		node.SetReplicas(1)
+		err := tryLockErr(t, m)
+		want.ErrorContains(t, err, "fewer than 2 replicas (Options.MinReplicas) acknowledged the write within 750ms")
+		fake.Sleep(0)
+		want.Equal(t, "released ID", node.Last("release").ID(), node.Last("acquire").ID())
+
+		node.SetReplicas(2)
+		want.NoError(t, tryLockErr(t, m))
+		want.Equal(t, "replicas waited for", node.Last("acquire").Replicas, 2)
+	})
+}
+
+func TestExtensionNeedsReplicasButReleaseDoesNot(t *testing.T) {
+	fake.Run(t, func(t *testing.T) {
+		node := fake.NewNode()
+		node.SetReplicas(1)
+		lease := fake.Lock(t, newMutex(t, &core.Options{MinReplicas: 1}, node))
+		want.NoError(t, lease.Confirm(t.Context()))
+
+		node.SetReplicas(0)
+		fake.Sleep(time.Second)
+		want.ErrorContains(t, lease.Confirm(t.Context()), "NOREPLICAS")
+		want.Equal(t, "deadline", validUntil(lease), defaultValidity)
+
+		want.NoError(t, lease.Release(t.Context()))
+		want.Equal(t, "replicas that the release waited for", node.Last("release").Replicas, 0)
+	})
+}
+
+func TestWaitingForReplicasDoesNotCauseRetransmissions(t *testing.T) {
+	fake.Run(t, func(t *testing.T) {
+		node := fake.NewNode()
+		node.SetReplicas(1)
+		node.On("acquire", fake.After(ms, grant), fake.After(750*ms, grant))
+		m := newMutex(t, &core.Options{MinReplicas: 1}, node)
+		fake.Lock(t, m)
+		fake.Lock(t, m)
+		want.Equal(t, "sends", node.Count("acquire"), 2)
+	})
+}

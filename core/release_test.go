@@ -1,0 +1,176 @@
+//go:build go1.25
+
+package core_test
+
+import (
+	"context"
+	"testing"
+	"time"
+
+	"github.com/redlatch/redlatch/core"
+	"github.com/redlatch/redlatch/internal/fake"
+	"github.com/redlatch/redlatch/internal/want"
+	"github.com/redlatch/redlatch/observe"
+)
+
+func TestLeaseEndsBeforeItsReleaseIsSent(t *testing.T) {
+	fake.Run(t, func(t *testing.T) {
+		node := fake.NewNode()
+		lease := fake.Lock(t, newMutex(t, nil, node))
+		contexts := []context.Context{lease.Context(), lease.Bind(t.Context())}
+		node.On("release", func(c fake.Call) any {
+			for _, ctx := range contexts {
+				want.ErrorIs(t, context.Cause(ctx), core.ErrReleased)
+			}
+			return fake.OK(c)
+		})
+
+		want.NoError(t, lease.Release(t.Context()))
+		want.NoError(t, lease.Release(t.Context()))
+		fake.Sleep(time.Minute)
+		want.Equal(t, "releases", node.Count("release"), 1)
+		want.Equal(t, "extensions", node.Count("extend"), 0)
+		want.Equal(t, "deadline", validUntil(lease), 0)
+		want.Equal(t, "Lost is closed", fake.IsClosed(lease.Lost()), false)
+	})
+}
+
+func TestReleaseSaysWhetherTheTokenWasRead(t *testing.T) {
+	fake.Run(t, func(t *testing.T) {
+		node := fake.NewNode()
+		m := newMutex(t, nil, node)
+		want.NoError(t, fake.Lock(t, m).Release(t.Context()))
+		want.Equal(t, "arguments", node.Last("release").Args[1:], []string{"5000", "0"})
+
+		lease := fake.Lock(t, m)
+		lease.Token()
+		want.NoError(t, lease.Release(t.Context()))
+		want.Equal(t, "arguments", node.Last("release").Args[1:], []string{"5000", "1"})
+	})
+}
+
+func TestReleaseReportsAMissingLock(t *testing.T) {
+	fake.Run(t, func(t *testing.T) {
+		var events fake.Events
+		node := fake.NewNode()
+		node.On("release", fake.Refuse)
+		lease := fake.Lock(t, newMutex(t, &core.Options{Observer: events.Observe}, node))
+
+		want.ErrorIs(t, lease.Release(t.Context()), core.ErrLost)
+		want.Equal(t, "events", events.Summary(observe.Released, observe.Lost), []string{"lost: missing"})
+	})
+}
+
+func TestRepeatedReleaseIsNoLoss(t *testing.T) {
+	for name, firstCopy := range map[string]fake.Handler{"disconnected": fake.Disconnect, "hung": fake.Hang} {
+		fake.Subtest(t, name, func(t *testing.T) {
+			node := fake.NewNode()
+			node.On("release", firstCopy, fake.Refuse)
+			want.NoError(t, fake.Lock(t, newMutex(t, nil, node)).Release(t.Context()))
+		})
+	}
+}
+
+func TestFailedReleaseIsRetriedInTheBackground(t *testing.T) {
+	fake.Run(t, func(t *testing.T) {
+		var events fake.Events
+		node := fake.NewNode()
+		node.On("release", fake.Loading, fake.Unreachable, fake.NoAuth, fake.OK)
+		err := fake.Lock(t, newMutex(t, &core.Options{Observer: events.Observe}, node)).Release(t.Context())
+		want.ErrorContains(t, err, "release not confirmed: node 0: LOADING")
+
+		fake.Sleep(time.Minute)
+		want.Equal(t, "releases", node.Millis("release"), []int{0, 10, 30, 70})
+		want.Equal(t, "events", events.Summary(observe.Released, observe.Abandoned), []string{"released"})
+	})
+}
+
+func TestReleaseIsAbandonedWhenTheLockMustHaveExpired(t *testing.T) {
+	fake.Run(t, func(t *testing.T) {
+		var events fake.Events
+		node := fake.NewNode()
+		node.On("release", fake.Loading)
+		lease := fake.Lock(t, withTTL(t, newMutex(t, &core.Options{Observer: events.Observe}, node), time.Second))
+		want.NoError(t, lease.Extend(t.Context(), time.Minute))
+		_ = lease.Release(t.Context())
+
+		fake.Sleep(time.Hour)
+		want.Equal(t, "last try", node.Last("release").At.Truncate(time.Second), time.Minute)
+		want.Equal(t, "events", events.Summary(observe.Abandoned), []string{"abandoned"})
+	})
+}
+
+func TestHopelessReleaseIsAbandonedAtOnce(t *testing.T) {
+	for tries, replies := range map[int][]fake.Handler{1: {fake.WrongType}, 2: {fake.Loading, fake.WrongType}} {
+		fake.Run(t, func(t *testing.T) {
+			var events fake.Events
+			node := fake.NewNode()
+			node.On("release", replies...)
+			_ = fake.Lock(t, newMutex(t, &core.Options{Observer: events.Observe}, node)).Release(t.Context())
+
+			fake.Sleep(time.Minute)
+			want.Equal(t, "tries", node.Count("release"), tries)
+			want.Equal(t, "events", events.Summary(observe.Abandoned), []string{"abandoned"})
+		})
+	}
+}
+
+func TestReleaseOutlivesItsContext(t *testing.T) {
+	fake.Run(t, func(t *testing.T) {
+		var events fake.Events
+		node := fake.NewNode()
+		node.On("release", fake.After(100*ms, fake.OK))
+		lease := fake.Lock(t, newMutex(t, &core.Options{Observer: events.Observe}, node))
+
+		want.ErrorIs(t, lease.Release(fake.Timeout(t, 0)), context.DeadlineExceeded)
+		want.Equal(t, "time taken", fake.Now(), 0)
+		fake.Sleep(time.Second)
+		want.Equal(t, "releases", node.Count("release"), 1)
+		want.Equal(t, "error of the event", events.Of(observe.Released)[0].Err, nil)
+	})
+}
+
+func TestFailedAttemptIsReleasedOnlyIfItMayHaveRun(t *testing.T) {
+	for name, tt := range map[string]struct {
+		replies  []fake.Handler
+		releases []int
+	}{
+		"refused":     {[]fake.Handler{fake.Refuse}, nil},
+		"error reply": {[]fake.Handler{fake.Loading}, nil},
+		"unreachable": {[]fake.Handler{fake.Unreachable}, nil},
+		"closed":      {[]fake.Handler{fake.Reply(core.ErrClosed)}, nil},
+		"proxy error": {[]fake.Handler{fake.Error("ERR Connection timed out")}, []int{0}},
+
+		// An unanswered copy may still arrive, so a second release follows.
+		"no reply":              {[]fake.Handler{fake.Hang}, []int{3000, 4000}},
+		"lost copy and refusal": {[]fake.Handler{fake.Disconnect, fake.Refuse}, []int{0, 1000}},
+	} {
+		fake.Subtest(t, name, func(t *testing.T) {
+			node := fake.NewNode()
+			node.On("acquire", tt.replies...)
+			want.ErrorContains(t, tryLockErr(t, newMutex(t, nil, node)), "redlatch:")
+			fake.Sleep(time.Minute)
+			want.Equal(t, "releases", node.Millis("release"), tt.releases)
+		})
+	}
+}
+
+func TestTryLockFollowsTheReleaseOfACanceledAttempt(t *testing.T) {
+	for name, canceled := range map[string]func(core.Locker, context.Context) (*core.Lease, error){
+		"TryLock": core.Locker.TryLock,
+		"Lock":    core.Locker.Lock,
+	} {
+		fake.Subtest(t, name, func(t *testing.T) {
+			node := fake.NewNode()
+			node.On("acquire", fake.After(50*ms, grant))
+			node.On("release", fake.After(20*ms, fake.OK))
+			m := newMutex(t, nil, node.Basic())
+
+			_, err := canceled(m, fake.Timeout(t, ms))
+			want.ErrorIs(t, err, context.DeadlineExceeded)
+			want.NoError(t, tryLockErr(t, m))
+			want.Equal(t, "releases", node.Millis("release"), []int{50}) // it must not overtake the attempt
+			want.Equal(t, "attempts", node.Millis("acquire"), []int{0, 70})
+		})
+	}
+}
