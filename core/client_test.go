@@ -68,6 +68,19 @@ func TestCloseReleasesLeasesAndEndsWaits(t *testing.T) {
 	})
 }
 
+func TestCloseEndsALockWhoseFirstAttemptHangs(t *testing.T) {
+	fake.Run(t, func(t *testing.T) {
+		node := fake.NewNode()
+		node.On("acquire", fake.Hang)
+		client := fake.NewClient(t, nil, node)
+		call := fake.Go(t.Context(), redlock.NewMutex(client, "m").Lock)
+
+		go client.Close()
+		want.Equal(t, "ended at once", call.Done(), true)
+		want.ErrorIs(t, call.Err(), core.ErrClosed)
+	})
+}
+
 func TestGrantThatArrivesDuringCloseIsReleased(t *testing.T) {
 	fake.Run(t, func(t *testing.T) {
 		node := fake.NewNode()

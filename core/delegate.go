@@ -41,6 +41,18 @@ func (d *delegate) run() {
 	}
 }
 
+// startInline is like "go d.run()", but makes the first attempt on the goroutine of a caller. Most locks are
+// free, so that usually saves a goroutine. The attempt ends early if the caller's context does.
+func (d *delegate) startInline(callerCtx context.Context) {
+	ctx, cancel := context.WithCancel(callerCtx)
+	defer cancel()
+	defer context.AfterFunc(d.ctx, cancel)() // others may be waiting for a canceled delegate to finish
+
+	if !d.attempt(ctx, d.queue.resource.Tokens()) {
+		go d.keepTrying()
+	}
+}
+
 // keepTrying is the rest of run after an unsuccessful attempt.
 func (d *delegate) keepTrying() {
 	for d.await() {

@@ -63,9 +63,8 @@ func (r *Resource) wait(c *caller) (*Lease, error) {
 		return nil, err
 	}
 
-	// Most locks are free, so a new queue's delegate gets a goroutine only if its first attempt fails.
-	if first != nil && !first.attempt(c.ctx, r.Tokens()) {
-		go first.keepTrying()
+	if first != nil {
+		first.startInline(c.ctx)
 	}
 
 	select {

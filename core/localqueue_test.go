@@ -100,6 +100,21 @@ func TestNextCallerInheritsTheAttemptOfOneThatGivesUp(t *testing.T) {
 	})
 }
 
+func TestCallerIsNotHeldUpByAnotherCallersAttempt(t *testing.T) {
+	fake.Run(t, func(t *testing.T) {
+		node := fake.NewNode()
+		node.On("acquire", fake.After(900*ms, grant), grant)
+		reader := redlock.NewRWMutex(fake.NewClient(t, nil, node), "rw").RLocker()
+
+		// The first caller's attempt is slow. The second attempt succeeds, and its lease goes to the first caller.
+		fake.Go(t.Context(), reader.Lock)
+		_, _ = reader.Lock(fake.Timeout(t, 10*ms))
+		if fake.Now() > 10*ms {
+			t.Errorf("Lock returned after %v, although its context ended after 10ms", fake.Now())
+		}
+	})
+}
+
 func TestOutageFailsOnlyCallersThatHaveNotWaited(t *testing.T) {
 	fake.Run(t, func(t *testing.T) {
 		node := fake.NewNode()
