@@ -103,8 +103,11 @@ func (h *heldLock) tick() {
 		return
 	}
 
-	// This returns when it has succeeded or the lease has ended, so there is no error to handle.
-	_ = h.extend(h.acquisition.ctx, req, h.renewLocked)
+	// This returns when it has succeeded or its time is over, so there is no error to handle. By then the
+	// lease has ended, unless Confirm has renewed it meanwhile.
+	ctx, cancel := context.WithDeadline(h.acquisition.ctx, req.retryUntil)
+	defer cancel()
+	_ = h.extend(ctx, req, h.renewLocked)
 
 	h.mu.Lock()
 	defer h.mu.Unlock()

@@ -93,6 +93,21 @@ func TestExtensionMayTakeLongerThanTheTimeout(t *testing.T) {
 	})
 }
 
+func TestStuckExtensionDoesNotOutliveItsDeadline(t *testing.T) {
+	fake.Run(t, func(t *testing.T) {
+		node := fake.NewNode()
+		node.On("extend", fake.Hang)
+		lease := fake.Lock(t, newMutex(t, nil, node))
+		fake.Sleep(defaultValidity - 100*ms)
+
+		// Confirm saves the lease, while the automatic extension is still waiting for a reply.
+		node.On("extend", fake.OK)
+		want.NoError(t, lease.Confirm(t.Context()))
+		fake.Sleep(time.Minute)
+		want.NoError(t, cause(lease))
+	})
+}
+
 func TestLeaseIsLostAtItsDeadline(t *testing.T) {
 	for text, reply := range map[string]fake.Handler{
 		"LOADING":  fake.Loading,
