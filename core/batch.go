@@ -94,7 +94,10 @@ func (b *batch) answered(resp response, sentAt Instant) {
 	}
 
 	for i, c := range b.calls {
-		r := result{sentAt: sentAt, mayHaveRun: true, strayCopy: otherCopies, replicationErr: resp.replicationErr}
+		r := result{sentAt: sentAt, mayHaveRun: true, strayCopy: otherCopies}
+		if c.replicate {
+			r.replicationErr = resp.replicationErr
+		}
 		if err, isError := resp.replies[i].(error); isError {
 			r.err = explain(err, c)
 			r.mayHaveRun = otherCopies || !failure.Rejected(err)

@@ -114,6 +114,25 @@ func TestExtensionNeedsReplicasButReleaseDoesNot(t *testing.T) {
 	})
 }
 
+func TestMissingReplicasFailOnlyTheCallsThatNeedThem(t *testing.T) {
+	fake.Run(t, func(t *testing.T) {
+		node := fake.NewNode()
+		node.SetReplicas(1)
+		client := fake.NewClient(t, &core.Options{MinReplicas: 1}, node)
+		m := redlock.NewMutex(client, "m")
+		lease := fake.Lock(t, m)
+		occupyAllSlots(t, client, node, fake.After(10*ms, grant))
+
+		node.SetReplicas(0)
+		acquire := fake.Go(t.Context(), redlock.NewMutex(client, "other").TryLock)
+		release := fake.Go(t.Context(), func(ctx context.Context) (*core.Lease, error) { return nil, lease.Release(ctx) })
+		want.NoError(t, resourceOf(m).RequestRelease(t.Context()))
+		want.NoError(t, release.Err())
+		want.ErrorContains(t, acquire.Err(), "NOREPLICAS")
+		want.Equal(t, "batch size", node.Last("acquire").BatchSize, 3)
+	})
+}
+
 func TestWaitingForReplicasDoesNotCauseRetransmissions(t *testing.T) {
 	fake.Run(t, func(t *testing.T) {
 		node := fake.NewNode()

@@ -79,7 +79,8 @@ func (r *release) start() {
 	r.node.send(requestLane, &c)
 }
 
-// newCall returns a call of lua/release.lua.
+// newCall returns a call of lua/release.lua. It needs no replicas, because a release that a failover forgets
+// only makes others wait.
 func (r *release) newCall() call {
 	resource := r.acquisition.resource
 	args := []string{r.acquisition.id, formatMillis(resource.client.opts.TokenRetention), "0"}
@@ -95,7 +96,6 @@ func (r *release) newCall() call {
 }
 
 func (r *release) firstTryCompleted(res result) {
-	res.replicationErr = nil // a release that a failover forgets only makes others wait
 	reply := r.node.decode(res)
 	if reply.Status == Refused && res.strayCopy {
 		reply.Status = OK // an earlier copy may have released the lock, so this proves no loss
