@@ -21,7 +21,7 @@ end
 local function replace(holder, successor, ttl)
   keepKey(holdersKey, ttl)
   redis.call('ZADD', holdersKey, integer(nowMillis() + ttl), successor)
-  if successor ~= holder then evict(holder) end
+  if successor ~= holder then redis.call('ZREM', holdersKey, holder) end -- a kind may have redefined evict
 end
 
 local function nextExpiry()
