@@ -1,87 +1,122 @@
-package bench
+package main
 
 import (
-	"strings"
+	"errors"
+	"os"
+	"os/exec"
+	"path/filepath"
 	"testing"
 	"time"
 )
 
-// BenchmarkPair locks and unlocks a free name on one node, one contender after the
-// other, for the allocations.
-func BenchmarkPair(b *testing.B) {
-	s := open(b, 1)
-	for _, c := range Contenders() {
-		b.Run(label(c), func(b *testing.B) {
-			client, own := ready(b, s, 1, c)
-			b.ReportAllocs()
-			for i := 0; b.Loop(); i++ {
-				if err := client.Hold(b.Context(), own[i%len(own)], nil); err != nil {
-					b.Fatal(err)
-				}
-			}
-		})
-	}
+func TestMain(m *testing.M) {
+	runWorkerIfRequested()
+	os.Exit(m.Run())
 }
 
-// BenchmarkInTurns locks and unlocks a free name with each contender in turn, so that all
-// meet the same machine, and reports the p50 of each library to the bare client's.
-func BenchmarkInTurns(b *testing.B) {
-	s := open(b, 1)
-	inTurns(b, s, 1, Contenders(), func(c Contender) Contender { return Contender{Library: Bare, Driver: c.Driver} })
-}
-
-// BenchmarkFiveNodesInTurns is the same on five nodes, to redsync's p50 on go-redis.
-func BenchmarkFiveNodesInTurns(b *testing.B) {
-	s := open(b, nodes)
-	cs := Select(Contenders(), func(c Contender) bool { return c.Nodes })
-	inTurns(b, s, nodes, cs, func(Contender) Contender { return Contender{Library: "redsync", Driver: GoRedis} })
-}
-
-func inTurns(b *testing.B, s *Servers, n int, cs []Contender, base func(Contender) Contender) {
-	clients, own := make([]Client, len(cs)), make([][]string, len(cs))
-	for i, c := range cs {
-		clients[i], own[i] = ready(b, s, n, c)
+func startBench(t *testing.T) *bench {
+	t.Helper()
+	if _, err := exec.LookPath("redis-server"); err != nil && os.Getenv("CI") == "" {
+		t.Skip("redis-server is not installed")
 	}
-	times := make([][]time.Duration, len(cs))
-	for round := 0; b.Loop(); round++ {
-		for turn := range cs {
-			i := (round + turn) % len(cs)
-			began := time.Now()
-			if err := clients[i].Hold(b.Context(), own[i][round%len(own[i])], nil); err != nil {
-				b.Fatal(err)
-			}
-			times[i] = append(times[i], time.Since(began))
-		}
-	}
-	p50 := map[string]time.Duration{}
-	for i, c := range cs {
-		p50[c.String()] = Quantile(times[i], 0.5)
-	}
-	for _, c := range cs {
-		if to := base(c); c.Library != to.Library {
-			b.ReportMetric(ratio(p50[c.String()], p50[to.String()]), label(c)+"/"+strings.ReplaceAll(to.Library, " ", "-"))
-		}
-	}
-}
-
-// ready dials and makes the connections.
-func ready(b *testing.B, s *Servers, n int, c Contender) (Client, []string) {
-	b.Helper()
-	client, err := c.Dial(s.Addrs(n), nil)
+	b, err := newBench(t.Context(), 20*time.Millisecond, 1)
 	if err != nil {
-		b.Fatal(err)
+		t.Fatal(err)
 	}
-	b.Cleanup(func() {
-		if err := client.Close(); err != nil {
-			b.Error(err)
+	t.Cleanup(func() {
+		if err := errors.Join(append(b.failures, b.close())...); err != nil {
+			t.Error(err)
 		}
 	})
-	own := names(c.String())
-	if err := pairs(b.Context(), client, own, 2*len(own)); err != nil {
-		b.Fatal(err)
-	}
-	return client, own
+	return b
 }
 
-// label is the contender's name without spaces, which units must not have.
-func label(c Contender) string { return strings.ReplaceAll(c.String(), " ", "-") }
+func TestEveryContenderCompletesPairs(t *testing.T) {
+	b := startBench(t)
+	r := b.measureFree(t.Context(), allContenders, 1, load{addrs: b.oneNode(), processes: 1, callers: 2})
+	for _, c := range allContenders {
+		if rate, _ := r.median(c.name, pairsPerSecond); rate <= 0 {
+			t.Errorf("%s completed %v pairs per second", c.name, rate)
+		}
+	}
+}
+
+// A fleet can migrate one process at a time, because these libraries store a mutex in the same key.
+func TestRedlatchAndOtherLibrariesExcludeEachOther(t *testing.T) {
+	b := startBench(t)
+	for _, other := range []string{redsyncGoRedis, redislockGoRedis} {
+		ours := job{
+			Task: "contend", Contender: redlatchGoRedis, Addrs: b.oneNode(), Name: other,
+			Callers: 1, Duration: 3 * time.Second, Hold: holdTime, Pause: holdTime,
+		}
+		theirs := ours
+		theirs.Contender = other
+
+		holds, err := runWorkers[[]hold](t.Context(), ours, theirs)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if _, err := mergeHolds(holds); err != nil || len(holds[0]) == 0 || len(holds[1]) == 0 {
+			t.Errorf("redlatch got %d grants and %s got %d: %v", len(holds[0]), other, len(holds[1]), err)
+		}
+	}
+}
+
+func TestFencingRejectsTheWritesOfAHolderWhoseKeyWasLost(t *testing.T) {
+	b := startBench(t)
+	lost := trial{subject: subject{redlatchGoRedis, 15 * time.Second}, fault: keyLost, addr: b.oneNode()[0]}
+	o, err := lost.run(t.Context())
+	if err != nil || o.staleWrites == 0 || o.fencedWrites != o.staleWrites {
+		t.Errorf("outcome = %+v, %v; want stale writes, all of them rejected", o, err)
+	}
+}
+
+func TestJudgeCountsOnlyWritesAfterTheSuccessors(t *testing.T) {
+	writes := []write{{At: 10, Token: 1}, {At: 30, Token: 1}, {At: 40, Token: 2}}
+	want := outcome{takeover: 15, staleWrites: 2, fencedWrites: 1}
+	if got := judge(5, writes, write{At: 20, Token: 2}); got != want {
+		t.Errorf("judge() = %+v; want %+v", got, want)
+	}
+}
+
+func TestOverlappingHoldsAreAnError(t *testing.T) {
+	if _, err := mergeHolds([][]hold{{{0, 10}, {30, 40}}, {{9, 20}}}); !errors.Is(err, errOverlap) {
+		t.Errorf("mergeHolds() = %v; want %v", err, errOverlap)
+	}
+}
+
+func TestTableShowsWinsAndLosses(t *testing.T) {
+	r := results{
+		redlatchGoRedis: {{medianLatency: 2000, pairsPerSecond: 2000}},
+		redsyncGoRedis:  {{medianLatency: 1000, pairsPerSecond: 1000}},
+	}
+	got := comparisonTable(contendersNamed(redlatchGoRedis, redsyncGoRedis, rueidislockName), redsyncGoRedis,
+		column{"Latency", r, medianLatency}, column{"Rate", r, pairsPerSecond})
+
+	const want = `|  | Latency | Rate |
+|---|--:|--:|
+| redlatch on go-redis | 2,000 (2.00) | 2,000 (2.00) |
+| redsync on go-redis | 1,000 (1.00) | 1,000 (1.00) |
+| rueidislock | failed | failed |
+| **redlatch on go-redis ÷ best other library** | **2.00, worse** | **2.00, better** |
+`
+	if got != want {
+		t.Errorf("got\n%s\nwant\n%s", got, want)
+	}
+}
+
+func TestDocumentHasMarkersForEverySection(t *testing.T) {
+	document, err := os.ReadFile("../../docs/benchmarks.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	scratch := filepath.Join(t.TempDir(), "benchmarks.md")
+	if err := os.WriteFile(scratch, document, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	for _, s := range sections {
+		if err := replaceSection(scratch, s.name, "table\n"); err != nil {
+			t.Error(err)
+		}
+	}
+}

@@ -2,12 +2,10 @@ module github.com/redlatch/redlatch/tests/bench
 
 go 1.26.0
 
-// Only tests of redsync import it; the version that it asks for is not served.
+// Only redsync's tests import this module, and the version that they require is unavailable.
 replace github.com/redis/rueidis/rueidiscompat => github.com/redis/rueidis/rueidiscompat v1.0.69
 
 replace github.com/redlatch/redlatch => ../..
-
-replace github.com/redlatch/redlatch/redlatchtest => ../../redlatchtest
 
 replace github.com/redlatch/redlatch/adapters/goredis => ../../adapters/goredis
 
@@ -17,10 +15,8 @@ replace github.com/redlatch/redlatch/adapters/rueidis => ../../adapters/rueidis
 
 replace github.com/redlatch/redlatch/conformance/redistest => ../../conformance/redistest
 
-replace github.com/redlatch/redlatch/contrib/otel => ../../contrib/otel
-
 require (
-	github.com/bsm/redislock v0.9.4
+	github.com/bsm/redislock v0.10.0
 	github.com/go-redsync/redsync/v4 v4.18.1
 	github.com/gomodule/redigo v1.9.3
 	github.com/redis/go-redis/v9 v9.24.1
@@ -30,9 +26,6 @@ require (
 	github.com/redlatch/redlatch/adapters/redigo v0.0.0
 	github.com/redlatch/redlatch/adapters/rueidis v0.0.0
 	github.com/redlatch/redlatch/conformance/redistest v0.0.0-00010101000000-000000000000
-	github.com/redlatch/redlatch/contrib/otel v0.0.0-00010101000000-000000000000
-	go.opentelemetry.io/otel/sdk v1.48.0
-	go.opentelemetry.io/otel/sdk/metric v1.48.0
 )
 
 require (
@@ -84,6 +77,8 @@ require (
 	go.opentelemetry.io/otel v1.48.0 // indirect
 	go.opentelemetry.io/otel/log v1.48.0 // indirect
 	go.opentelemetry.io/otel/metric v1.48.0 // indirect
+	go.opentelemetry.io/otel/sdk v1.48.0 // indirect
+	go.opentelemetry.io/otel/sdk/metric v1.48.0 // indirect
 	go.opentelemetry.io/otel/trace v1.48.0 // indirect
 	go.uber.org/atomic v1.12.0 // indirect
 	go.yaml.in/yaml/v3 v3.0.6 // indirect

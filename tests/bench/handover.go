@@ -1,147 +1,142 @@
-package bench
+package main
 
 import (
+	"cmp"
 	"context"
+	"crypto/rand"
 	"errors"
-	"fmt"
-	"sync"
+	"slices"
 	"time"
 )
 
-// A Contest is a number of clients, each with connections of its own, that want one
-// lock again and again.
-type Contest struct {
-	Clients int
-	Each    int           // goroutines that use one client; 0: 1
-	Hold    time.Duration // how long each holds it
-	Pause   time.Duration // from its release to its next attempt
-	For     time.Duration // how long it is measured, after a start that is not
+// This file measures one lock that many callers want.
+
+// Each process holds the lock for longer than it pauses, so another is always waiting at a release.
+const (
+	holdTime  = 5 * time.Millisecond
+	pauseTime = 3 * time.Millisecond
+)
+
+// waitingContenders are the libraries that can wait for a lock, without their minor variants.
+var waitingContenders = contendersWhere(func(c contender) bool {
+	variant := c.name == redsyncRedigo || c.readsToken() && c.name != fencingGoRedis
+	return (c.isRedlatch() || c.isPeer()) && !variant
+})
+
+func (b *bench) handOver(ctx context.Context) string {
+	two, eight, fifty := b.measureGaps(ctx, 2), b.measureGaps(ctx, 8), b.measureGaps(ctx, 50)
+	return comparisonTable(waitingContenders, rueidislockName,
+		column{"2 processes, p50 µs", two, medianGap},
+		column{"8 processes, p50 µs", eight, medianGap},
+		column{"50 processes, p50 µs", fifty, medianGap},
+		column{"8 processes, fewest grants to one", eight, fewestGrants})
 }
 
-// wanting is how many goroutines want the lock.
-func (c Contest) wanting() int { return c.Clients * max(c.Each, 1) }
-
-// HandOver is what a contest came to.
-type HandOver struct {
-	Contender   Contender
-	Contest     Contest
-	Grants      int
-	PerSecond   float64
-	IdleP50     time.Duration // between two holders, while somebody waited
-	IdleP99     time.Duration
-	Commands    float64       // sent by all clients, for a grant
-	Upkeep      float64       // further commands for connections, a client and second
-	CPU         time.Duration // of the server, for a grant
-	Least, Most int           // grants of one client
-	Median      int
-}
-
-// MeasureHandOver runs a contest on the first of the servers.
-func MeasureHandOver(ctx context.Context, s *Servers, c Contender, contest Contest) (_ HandOver, err error) {
-	var count Counter
-	clients := make([]Client, contest.Clients)
-	defer func() {
-		for _, client := range clients {
-			if client != nil {
-				err = errors.Join(err, client.Close())
-			}
+func (b *bench) measureGaps(ctx context.Context, processes int) results {
+	warmUp := b.turn / 2
+	return b.inTurns(ctx, waitingContenders, b.rounds, func(ctx context.Context, c contender) (sample, error) {
+		j := job{
+			Task: "contend", Contender: c.name, Addrs: b.oneNode(), Name: rand.Text(),
+			Callers: 1, Duration: warmUp + b.turn, Hold: holdTime, Pause: pauseTime,
 		}
-	}()
-	const name = "hand-over"
-	for i := range clients {
-		if clients[i], err = c.Dial(s.Addrs(1), &count); err != nil {
-			return HandOver{}, fmt.Errorf("%v: %w", c, err)
-		}
-		if err := clients[i].Hold(ctx, name, nil); err != nil { // connections, script caches
-			return HandOver{}, fmt.Errorf("%v: %w", c, err)
-		}
-	}
-
-	w := NewWitness(contest.wanting())
-	running, stop := context.WithCancel(ctx)
-	defer stop()
-	var wg sync.WaitGroup
-	errs := make([]error, contest.wanting())
-	for i := range errs {
-		wg.Go(func() {
-			errs[i] = contest.take(running, clients[i%len(clients)], name, i, w)
-			if errs[i] != nil {
-				stop()
-			}
-		})
-	}
-
-	settle := min(contest.For/4, time.Second) + time.Duration(contest.wanting())*contest.Hold/4
-	sleep(running, settle)
-	cpu, err := s.cpu(ctx, 1)
-	before, kept, began := count.Commands(), count.Upkeep(), time.Now()
-	w.Record(true)
-	sleep(running, contest.For)
-	w.Record(false)
-	sent, pings, took := count.Commands()-before, count.Upkeep()-kept, time.Since(began)
-	after, err2 := s.cpu(ctx, 1)
-	early := running.Err() != nil
-	stop()
-	wg.Wait()
-	if err := errors.Join(append(errs, err, err2, w.Err(), ctx.Err())...); err != nil {
-		return HandOver{}, fmt.Errorf("%v, %d clients: %w", c, contest.Clients, err)
-	}
-	if early {
-		return HandOver{}, fmt.Errorf("%v, %d clients: ended early", c, contest.Clients)
-	}
-	h, err := w.sum(c, contest, took)
-	if err != nil {
-		return h, err
-	}
-	h.Commands = float64(sent) / float64(h.Grants)
-	h.Upkeep = float64(pings) / took.Seconds() / float64(contest.Clients)
-	h.CPU = (after - cpu) / time.Duration(h.Grants)
-	return h, nil
-}
-
-// take is one client's part.
-func (c Contest) take(ctx context.Context, client Client, name string, i int, w *Witness) error {
-	for ctx.Err() == nil {
-		w.Want()
-		err := client.Hold(ctx, name, func() {
-			w.Enter(i)
-			time.Sleep(c.Hold)
-			w.Leave(i)
-		})
-		if ctx.Err() != nil {
-			return nil
-		}
-		if err == nil {
-			err = w.Err()
-		}
+		holdsByProcess, err := runWorkers[[]hold](ctx, slices.Repeat([]job{j}, processes)...)
 		if err != nil {
-			return err
+			return nil, err
 		}
-		sleep(ctx, c.Pause)
-	}
-	return nil
+		holds, err := mergeHolds(holdsByProcess)
+		if err != nil {
+			return nil, err
+		}
+
+		var gaps []time.Duration
+		for i := 1; i < len(holds); i++ {
+			if holds[i].Start > holds[0].Start+warmUp {
+				gaps = append(gaps, holds[i].Start-holds[i-1].End)
+			}
+		}
+		if len(gaps) == 0 {
+			return nil, errors.New("the lock was never handed over after the warm-up")
+		}
+		fewest := slices.MinFunc(holdsByProcess, func(a, b []hold) int { return len(a) - len(b) })
+		return sample{medianGap: microseconds(quantile(gaps, 0.5)), fewestGrants: float64(len(fewest))}, nil
+	})
 }
 
-func sleep(ctx context.Context, d time.Duration) {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-	case <-ctx.Done():
-	}
+func (b *bench) localHandOver(ctx context.Context) string {
+	local := b.inTurns(ctx, waitingContenders, 1, func(ctx context.Context, c contender) (sample, error) {
+		holdsByProcess, err := runWorkers[[]hold](ctx, job{
+			Task: "contend", Contender: c.name, Addrs: b.oneNode(), Name: rand.Text(),
+			Callers: 1000, Duration: b.turn,
+		})
+		if err != nil {
+			return nil, err
+		}
+		holds, err := mergeHolds(holdsByProcess)
+		return sample{handOversPerSecond: float64(len(holds)) / b.turn.Seconds()}, err
+	})
+	return comparisonTable(waitingContenders, "", column{"Hand-overs/s", local, handOversPerSecond})
 }
 
-// sum is what the witness saw.
-func (w *Witness) sum(c Contender, contest Contest, took time.Duration) (HandOver, error) {
-	h := HandOver{Contender: c, Contest: contest}
-	for _, n := range w.grants {
-		h.Grants += n
+// A hold is an interval in which a caller had the lock.
+type hold struct{ Start, End timestamp }
+
+// A timestamp is the time since the Unix epoch. Unlike monotonic time, processes can compare it.
+type timestamp = time.Duration
+
+func now() timestamp { return timestamp(time.Now().UnixNano()) }
+
+var errOverlap = errors.New("two callers held the lock at the same time")
+
+// mergeHolds puts the holds of all processes in order, and checks that they do not overlap.
+func mergeHolds(holdsByProcess [][]hold) ([]hold, error) {
+	holds := slices.Concat(holdsByProcess...)
+	slices.SortFunc(holds, func(a, b hold) int {
+		return cmp.Or(cmp.Compare(a.Start, b.Start), cmp.Compare(a.End, b.End))
+	})
+	for i := 1; i < len(holds); i++ {
+		if holds[i].Start < holds[i-1].End {
+			return nil, errOverlap
+		}
 	}
-	if h.Grants == 0 {
-		return h, fmt.Errorf("%v, %d clients: no grant within %v", c, contest.Clients, took)
+	return holds, nil
+}
+
+// contend is the task in which each caller repeatedly waits for the lock, holds it and pauses.
+func contend(ctx context.Context, j job, lock lockFunc) error {
+	if err := errors.Join(lockAndRelease(ctx, lock, rand.Text()), waitForStart()); err != nil {
+		return err
 	}
-	h.PerSecond = float64(h.Grants) / took.Seconds()
-	h.IdleP50, h.IdleP99 = Quantile(w.idle, 0.5), Quantile(w.idle, 0.99)
-	h.Least, h.Median, h.Most = Quantile(w.grants, 0), Quantile(w.grants, 0.5), Quantile(w.grants, 1)
-	return h, nil
+	running, stop := context.WithCancel(ctx)
+	time.AfterFunc(j.Duration, stop)
+
+	holds := make([][]hold, j.Callers)
+	err := concurrently(j.Callers, func(i int) error {
+		for running.Err() == nil {
+			held, err := lock(running, j.Name)
+			if err != nil && running.Err() != nil {
+				break
+			}
+			if err != nil {
+				return err
+			}
+
+			start := now()
+			time.Sleep(j.Hold)
+			end := now()
+
+			// rueidislock releases a lock when the context ends, so the last hold may have been cut short.
+			if running.Err() == nil {
+				holds[i] = append(holds[i], hold{start, end})
+			}
+			if err := held.Release(ctx); err != nil {
+				return err
+			}
+			time.Sleep(j.Pause)
+		}
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	return report(slices.Concat(holds...))
 }

@@ -1,138 +1,88 @@
-package bench
+package main
 
 import (
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
+	"math"
 	"runtime"
-	"sync"
-	"sync/atomic"
-	"syscall"
+	"strconv"
 	"time"
+
+	goredis "github.com/redis/go-redis/v9"
 )
 
-// A keeper is a client whose locks last until they are released, however long.
-type keeper interface {
-	Client
-	// keep locks name. release returns errLost if the lock was lost meanwhile.
-	keep(ctx context.Context, name string) (release func(context.Context) error, err error)
-}
+// This file measures what it costs to keep holding locks.
 
-var errLost = errors.New("bench: the lock was lost while it was held")
+const heldLeaseCount = 10_000
 
-// Held is what many leases cost that are held and otherwise left alone.
-type Held struct {
-	Contender  Contender
-	Leases     int
-	Commands   float64 // a second
-	ClientCPU  float64 // of this process, in processors
-	ServerCPU  float64 // in processors
-	Bytes      float64 // of heap and stacks, for a lease
-	Memory     float64 // of the server, for a lease
-	Goroutines int     // more than without leases, the fewest seen
-	Peak       int     // the most seen, while leases are extended
-	Lost       int     // leases that ended before they were released
-}
-
-// MeasureHeld holds leases on names of their own for a while, which should be twice the
-// time between extensions or another multiple. They are all taken at about the same time, so
-// they are extended at about the same time; the while begins and ends halfway between.
-func MeasureHeld(ctx context.Context, s *Servers, c Contender, leases int, during time.Duration) (_ Held, err error) {
-	h := Held{Contender: c, Leases: leases}
-	var count Counter
-	client, err := c.Dial(s.Addrs(1), &count)
-	if err != nil {
-		return h, fmt.Errorf("%v: %w", c, err)
-	}
-	defer func() { err = errors.Join(err, client.Close()) }()
-	k, ok := client.(keeper)
-	if !ok {
-		return h, fmt.Errorf("bench: %v does not keep leases", c)
-	}
-	if _, err := crowd(ctx, client, 64, time.Second/2); err != nil { // connections, pools
-		return h, fmt.Errorf("%v: %w", c, err)
-	}
-	memory, goroutines := inUse(), runtime.NumGoroutine()
-	free, err := s.memory(ctx)
-	if err != nil {
-		return h, err
-	}
-
-	releases := make([]func(context.Context) error, leases)
-	err = each(leases, func(i int) (err error) {
-		releases[i], err = k.keep(ctx, fmt.Sprintf("held:%d", i))
-		return err
+func (b *bench) heldLeases(ctx context.Context) string {
+	// Only these libraries extend locks by themselves.
+	contenders := contendersWhere(func(c contender) bool {
+		return c.isRedlatch() && !c.readsToken() || c.name == rueidislockName
 	})
-	if err != nil {
-		return h, fmt.Errorf("%v: %w", c, err)
-	}
-	h.Bytes = float64(inUse()-memory) / float64(leases)
-	taken, err := s.memory(ctx)
-	if err != nil {
-		return h, err
-	}
-	h.Memory = float64(taken-free) / float64(leases)
-	sleep(ctx, during/4)
-	h.Goroutines = 1 << 30
-	cpu, err := s.cpu(ctx, 1)
-	began, sent, own := time.Now(), count.Commands(), ownCPU()
-	for time.Since(began) < during && ctx.Err() == nil {
-		now := runtime.NumGoroutine() - goroutines
-		h.Goroutines, h.Peak = min(h.Goroutines, now), max(h.Peak, now)
-		sleep(ctx, 5*time.Millisecond)
-	}
-	after, err2 := s.cpu(ctx, 1)
-	seconds := time.Since(began).Seconds()
-	h.Commands = float64(count.Commands()-sent) / seconds
-	h.ClientCPU = (ownCPU() - own).Seconds() / seconds
-	h.ServerCPU = (after - cpu).Seconds() / seconds
-
-	var lost atomic.Int64
-	err3 := each(leases, func(i int) error {
-		err := releases[i](ctx)
-		if errors.Is(err, errLost) {
-			lost.Add(1)
-			return nil
+	held := b.inTurns(ctx, contenders, 1, func(ctx context.Context, c contender) (sample, error) {
+		samples, err := runWorkers[sample](ctx, job{Task: "hold", Contender: c.name, Addrs: b.oneNode()})
+		if err != nil {
+			return nil, err
 		}
-		return err
+		return samples[0], nil
 	})
-	h.Lost = int(lost.Load())
-	if err := errors.Join(err, err2, err3, ctx.Err()); err != nil {
-		return h, fmt.Errorf("%v: %w", c, err)
-	}
-	return h, nil
+
+	return comparisonTable(contenders, "",
+		column{"Bytes in the process", held, bytesPerLease},
+		column{"Goroutines", held, goroutinesPerLease},
+		column{"Bytes in Redis", held, serverBytesPerLease})
 }
 
-// each calls f for 0 to n-1, in 64 goroutines.
-func each(n int, f func(i int) error) error {
-	var wg sync.WaitGroup
-	errs := make([]error, 64)
-	for g := range errs {
-		wg.Go(func() {
-			for i := g; i < n && errs[g] == nil; i += len(errs) {
-				errs[g] = f(i)
-			}
-		})
+// holdMany is the task that acquires many locks and reports the resources that each one uses.
+func holdMany(ctx context.Context, j job, lock lockFunc) error {
+	server := newGoRedis(j.Addrs[0])
+	err := errors.Join(server.FlushAll(ctx).Err(), lockAndRelease(ctx, lock, rand.Text()), waitForStart())
+	if err != nil {
+		return err
 	}
-	wg.Wait()
-	return errors.Join(errs...)
+
+	before, err := resourceUsage(ctx, server)
+	if err != nil {
+		return err
+	}
+	leases := make([]lease, heldLeaseCount)
+	for i := range leases {
+		if leases[i], err = lock(ctx, "held:"+strconv.Itoa(i)); err != nil {
+			return err
+		}
+	}
+	after, err := resourceUsage(ctx, server)
+	if err != nil {
+		return err
+	}
+
+	for _, held := range leases {
+		if err := context.Cause(held.Context()); err != nil {
+			return fmt.Errorf("a lock was lost: %w", err)
+		}
+	}
+	perLease := make(sample)
+	for m := range after {
+		perLease[m] = math.Round(max(after[m]-before[m], 0) / heldLeaseCount)
+	}
+	return report(perLease)
 }
 
-// inUse returns the bytes of heap and stacks after two collections: the first one
-// leaves what pools keep.
-func inUse() int64 {
+// resourceUsage returns this process's and the server's totals.
+func resourceUsage(ctx context.Context, server *goredis.Client) (sample, error) {
+	time.Sleep(200 * time.Millisecond) // for goroutines that are about to exit, and for Redis to resize its tables
 	runtime.GC()
-	runtime.GC()
-	var m runtime.MemStats
-	runtime.ReadMemStats(&m)
-	return int64(m.HeapAlloc + m.StackInuse)
-}
+	var stats runtime.MemStats
+	runtime.ReadMemStats(&stats)
 
-// ownCPU returns the processor time that this process has used.
-func ownCPU() time.Duration {
-	var u syscall.Rusage
-	if err := syscall.Getrusage(syscall.RUSAGE_SELF, &u); err != nil {
-		return 0
-	}
-	return time.Duration(u.Utime.Nano() + u.Stime.Nano())
+	info := server.InfoMap(ctx, "memory")
+	serverBytes, err := strconv.ParseFloat(info.Item("Memory", "used_memory"), 64)
+	return sample{
+		bytesPerLease:       float64(stats.HeapAlloc + stats.StackInuse),
+		goroutinesPerLease:  float64(runtime.NumGoroutine()),
+		serverBytesPerLease: serverBytes,
+	}, errors.Join(info.Err(), err)
 }

@@ -1,0 +1,130 @@
+package main
+
+import (
+	"context"
+	"slices"
+	"strings"
+	"time"
+
+	redigo "github.com/gomodule/redigo/redis"
+	goredis "github.com/redis/go-redis/v9"
+	"github.com/redis/rueidis"
+
+	"github.com/redlatch/redlatch"
+	goredisadapter "github.com/redlatch/redlatch/adapters/goredis"
+	redigoadapter "github.com/redlatch/redlatch/adapters/redigo"
+	rueidisadapter "github.com/redlatch/redlatch/adapters/rueidis"
+)
+
+// A contender is a library on a particular Redis client.
+type contender struct {
+	name string
+
+	// connect returns a lock function for the given nodes. If ttl is zero, locks have the library's
+	// default. Nothing needs closing, because each worker process connects only once.
+	connect func(addrs []string, ttl time.Duration) (lockFunc, error)
+}
+
+// A lockFunc waits until it holds the named lock or ctx ends.
+type lockFunc func(ctx context.Context, name string) (lease, error)
+
+// A lease is a held lock. [*redlatch.Lease] has these methods, and other libraries are adapted to them.
+type lease interface {
+	Release(ctx context.Context) error
+
+	// Context returns a context that ends when the holder must stop working. For a library that does
+	// not extend locks by itself, calling it starts a goroutine that does.
+	Context() context.Context
+
+	// Token returns the fencing token, or zero if the library has none.
+	Token() int64
+}
+
+// These names are used outside the list of contenders.
+const (
+	bareGoRedis      = "bare go-redis"
+	redlatchGoRedis  = "redlatch on go-redis"
+	fencingGoRedis   = "redlatch on go-redis, token read"
+	redsyncGoRedis   = "redsync on go-redis"
+	redsyncRedigo    = "redsync on redigo"
+	redislockGoRedis = "redislock on go-redis"
+	rueidislockName  = "rueidislock"
+)
+
+var allContenders = []contender{
+	{bareGoRedis, connectBareGoRedis},
+	{"bare go-redis, again", connectBareGoRedis}, // shows the noise
+	{"bare redigo", connectBareRedigo},
+	{"bare rueidis", connectBareRueidis},
+	{redlatchGoRedis, connectRedlatch(goRedisNode, false)},
+	{"redlatch on redigo", connectRedlatch(redigoNode, false)},
+	{"redlatch on rueidis", connectRedlatch(rueidisNode, false)},
+	{fencingGoRedis, connectRedlatch(goRedisNode, true)},
+	{"redlatch on redigo, token read", connectRedlatch(redigoNode, true)},
+	{"redlatch on rueidis, token read", connectRedlatch(rueidisNode, true)},
+	{redsyncGoRedis, connectRedsync(goRedisPool)},
+	{redsyncRedigo, connectRedsync(redigoPool)},
+	{redislockGoRedis, connectRedislock},
+	{rueidislockName, connectRueidislock},
+}
+
+func (c contender) isRedlatch() bool { return strings.HasPrefix(c.name, "redlatch") }
+func (c contender) readsToken() bool { return strings.HasSuffix(c.name, "token read") }
+func (c contender) isPeer() bool     { return !c.isRedlatch() && !strings.HasPrefix(c.name, "bare") }
+
+func contendersWhere(keep func(contender) bool) []contender {
+	return slices.DeleteFunc(slices.Clone(allContenders), func(c contender) bool { return !keep(c) })
+}
+
+func contendersNamed(names ...string) []contender {
+	return contendersWhere(func(c contender) bool { return slices.Contains(names, c.name) })
+}
+
+func newGoRedis(addr string) *goredis.Client { return goredis.NewClient(&goredis.Options{Addr: addr}) }
+
+// newRedigo sets MaxIdle because the default, zero, opens a new connection for every command.
+func newRedigo(addr string) *redigo.Pool {
+	return &redigo.Pool{MaxIdle: 128, Dial: func() (redigo.Conn, error) { return redigo.Dial("tcp", addr) }}
+}
+
+func rueidisOptions(addr string) rueidis.ClientOption {
+	return rueidis.ClientOption{InitAddress: []string{addr}}
+}
+
+func goRedisNode(addr string) (redlatch.Scripter, error) {
+	return goredisadapter.New(newGoRedis(addr)), nil
+}
+
+func redigoNode(addr string) (redlatch.Scripter, error) {
+	return redigoadapter.New(newRedigo(addr)), nil
+}
+
+func rueidisNode(addr string) (redlatch.Scripter, error) {
+	client, err := rueidis.NewClient(rueidisOptions(addr))
+	return rueidisadapter.New(client), err
+}
+
+// connectRedlatch returns a connect function. Reading the token makes a release more expensive,
+// because the nodes then have to remember it.
+func connectRedlatch(
+	newNode func(addr string) (redlatch.Scripter, error), readToken bool,
+) func([]string, time.Duration) (lockFunc, error) {
+	return func(addrs []string, ttl time.Duration) (lockFunc, error) {
+		var nodes []redlatch.Scripter
+		for _, addr := range addrs {
+			node, err := newNode(addr)
+			if err != nil {
+				return nil, err
+			}
+			nodes = append(nodes, node)
+		}
+		provider, err := redlatch.New(&redlatch.Options{Expiry: ttl}, nodes...)
+		return func(ctx context.Context, name string) (lease, error) {
+			held, err := provider.Mutex(name).Lock(ctx)
+			if err == nil && readToken {
+				held.Token()
+			}
+			return held, err
+		}, err
+	}
+}

@@ -1,0 +1,250 @@
+package main
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"sync"
+	"syscall"
+	"time"
+
+	"github.com/redlatch/redlatch/internal/proxy"
+	"github.com/redlatch/redlatch/internal/resp"
+)
+
+// This file compares how the libraries behave when a holder fails. In each trial, one process holds
+// a lock and keeps writing to an imaginary resource, while a successor waits for the lock. A write is
+// stale if the holder makes it after the successor's first.
+
+const (
+	trialsPerFault = 5
+	workTime       = 20 * time.Millisecond // between checking the lock and writing
+	shortTTL       = 2 * time.Second
+)
+
+// A fault is something that happens to the holder.
+type fault string
+
+const (
+	killed      fault = "Killed"
+	partitioned fault = "Partitioned"
+	paused      fault = "Paused"
+	keyLost     fault = "Key lost"
+)
+
+var allFaults = []fault{killed, partitioned, paused, keyLost}
+
+// A subject is a library with a particular TTL.
+type subject struct {
+	contender string
+	ttl       time.Duration
+}
+
+func (b *bench) faults(ctx context.Context) string {
+	usual := []subject{
+		{redlatchGoRedis, redlatchTTL},
+		{redsyncGoRedis, redsyncTTL},
+		{redislockGoRedis, redislockTTL},
+		{rueidislockName, rueidislockTTL},
+	}
+	var short []subject
+	for _, s := range usual {
+		short = append(short, subject{s.contender, shortTTL})
+	}
+	return "With the same TTL:\n\n" + b.faultTable(ctx, short) +
+		"\nWith each library's usual TTL:\n\n" + b.faultTable(ctx, usual)
+}
+
+// faultTable runs all the trials at the same time, since they mostly wait.
+func (b *bench) faultTable(ctx context.Context, subjects []subject) string {
+	// Keys from earlier sections would delay the server's expiry notifications, which rueidislock needs.
+	if _, err := resp.Do(ctx, b.oneNode()[0], "FLUSHALL"); err != nil {
+		b.recordFailure(err)
+	}
+
+	var trials []*trial
+	var wg sync.WaitGroup
+	for _, f := range allFaults {
+		for _, s := range subjects {
+			for i := range trialsPerFault {
+				// Spread the faults over the time between two extensions.
+				delay := s.ttl / 2 * time.Duration(2*i+1) / (2 * trialsPerFault)
+				t := &trial{subject: s, fault: f, delay: delay, addr: b.oneNode()[0]}
+				trials = append(trials, t)
+				wg.Go(func() { t.outcome, t.err = t.run(ctx) })
+				time.Sleep(50 * time.Millisecond) // starting many processes at once would stall the holders
+			}
+		}
+	}
+	wg.Wait()
+
+	var rows [][]string
+	for repeats := range slices.Chunk(trials, trialsPerFault) {
+		rows = append(rows, b.faultRow(repeats))
+	}
+	return markdownTable([]string{
+		"Fault and library", "TTL", "Trials with overlap", "Stale writes", "Rejected by fencing", "Takeover",
+	}, rows)
+}
+
+func (b *bench) faultRow(repeats []*trial) []string {
+	var overlaps, stale, fenced int
+	var takeovers []time.Duration
+	for _, t := range repeats {
+		if t.err != nil {
+			b.recordFailure(fmt.Errorf("%s, %s: %w", t.contender, t.fault, t.err))
+			continue
+		}
+		overlaps += min(t.outcome.staleWrites, 1)
+		stale += t.outcome.staleWrites
+		fenced += t.outcome.fencedWrites
+		takeovers = append(takeovers, t.outcome.takeover)
+	}
+
+	first := repeats[0]
+	return []string{
+		fmt.Sprintf("%s: %s", first.fault, first.contender),
+		first.ttl.String(),
+		fmt.Sprintf("%d of %d", overlaps, len(takeovers)),
+		strconv.Itoa(stale),
+		strconv.Itoa(fenced),
+		fmt.Sprintf("%.1fs", quantile(takeovers, 0.5).Seconds()),
+	}
+}
+
+type trial struct {
+	subject
+	fault fault
+	delay time.Duration // from when the successor starts waiting until the fault
+	addr  string
+
+	outcome outcome
+	err     error
+}
+
+type outcome struct {
+	takeover     time.Duration // from the fault to the successor's first write
+	staleWrites  int
+	fencedWrites int // the stale writes that a resource which checks tokens would reject
+}
+
+// A write is a holder's access to the resource.
+type write struct {
+	At    timestamp
+	Token int64
+}
+
+// judge is the checker for every library.
+func judge(faultAt timestamp, holderWrites []write, successor write) outcome {
+	o := outcome{takeover: successor.At - faultAt}
+	for _, w := range holderWrites {
+		if w.At > successor.At {
+			o.staleWrites++
+			if w.Token < successor.Token {
+				o.fencedWrites++
+			}
+		}
+	}
+	return o
+}
+
+func (t *trial) run(ctx context.Context) (outcome, error) {
+	ctx, cancel := context.WithTimeout(ctx, 3*t.ttl+maxTurnOverhead)
+	defer cancel()
+
+	link, err := proxy.Start(t.addr)
+	if err != nil {
+		return outcome{}, err
+	}
+	defer link.Close()
+
+	name := rand.Text()
+	j := job{Task: "write", Contender: t.contender, TTL: t.ttl, Name: name, Addrs: []string{link.Addr()}}
+	holder, err := newWorker(ctx, j)
+	if err != nil {
+		return outcome{}, err
+	}
+	defer holder.stop()
+
+	j.Addrs = []string{t.addr}
+	successor, err := newWorker(ctx, j)
+	if err != nil {
+		return outcome{}, err
+	}
+	defer successor.stop()
+
+	if err := errors.Join(holder.start(), holder.receive(new(write)), successor.start()); err != nil {
+		return outcome{}, fmt.Errorf("waiting for the holder: %w", err)
+	}
+	holderWrites := make(chan []write, 1)
+	go func() { holderWrites <- receiveWrites(holder) }()
+
+	time.Sleep(t.delay)
+	faultAt := now()
+	if err := t.inject(ctx, holder, link, name); err != nil {
+		return outcome{}, err
+	}
+	var successorWrite write
+	if err := successor.receive(&successorWrite); err != nil {
+		return outcome{}, fmt.Errorf("waiting for the successor: %w", err)
+	}
+	if successorWrite.At < faultAt {
+		return outcome{}, errors.New("the holder lost the lock before the fault")
+	}
+	go receiveWrites(successor) // keeps its pipe from filling up
+
+	if t.fault == paused {
+		if err := holder.cmd.Process.Signal(syscall.SIGCONT); err != nil {
+			return outcome{}, err
+		}
+	}
+	return judge(faultAt, <-holderWrites, successorWrite), ctx.Err()
+}
+
+func (t *trial) inject(ctx context.Context, holder *worker, link *proxy.Proxy, name string) error {
+	switch t.fault {
+	case killed:
+		return holder.cmd.Process.Kill()
+	case paused:
+		return holder.cmd.Process.Signal(syscall.SIGSTOP)
+	case partitioned:
+		link.Stall(proxy.Both)
+		return nil
+	default:
+		const deleteMatching = `return redis.call('DEL', unpack(redis.call('KEYS', ARGV[1])))`
+		_, err := resp.Do(ctx, t.addr, "EVAL", deleteMatching, "0", "*"+name+"*")
+		return err
+	}
+}
+
+// receiveWrites collects a worker's writes until it exits.
+func receiveWrites(w *worker) (writes []write) {
+	for {
+		var next write
+		if w.receive(&next) != nil {
+			return writes
+		}
+		writes = append(writes, next)
+	}
+}
+
+// writeWhileHolding is the task that acquires the lock, and writes until it learns that the lock is lost.
+func writeWhileHolding(ctx context.Context, j job, lock lockFunc) error {
+	if err := waitForStart(); err != nil {
+		return err
+	}
+	held, err := lock(ctx, j.Name)
+	if err != nil {
+		return err
+	}
+	for holding := held.Context(); holding.Err() == nil; {
+		time.Sleep(workTime)
+		if err := report(write{At: now(), Token: held.Token()}); err != nil {
+			return err
+		}
+	}
+	return nil
+}

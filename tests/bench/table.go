@@ -1,0 +1,119 @@
+package main
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+)
+
+// A metric is a kind of figure.
+type metric int
+
+const (
+	medianLatency metric = iota
+	tailLatency
+	allocations
+	pairsPerSecond
+	medianGap
+	handOversPerSecond
+	fewestGrants
+	bytesPerLease
+	serverBytesPerLease
+	goroutinesPerLease
+)
+
+func (m metric) higherIsBetter() bool {
+	return m == pairsPerSecond || m == handOversPerSecond || m == fewestGrants
+}
+
+// A column shows one metric from one experiment.
+type column struct {
+	title   string
+	results results
+	metric  metric
+}
+
+// comparisonTable returns a Markdown table with a row for each contender. Unless baseline is empty,
+// each figure is followed by its ratio to that contender's. The last row compares redlatch with the
+// best other library.
+func comparisonTable(contenders []contender, baseline string, columns ...column) string {
+	header := []string{""}
+	verdicts := []string{"**" + redlatchGoRedis + " ÷ best other library**"}
+	for _, col := range columns {
+		header = append(header, col.title)
+		verdicts = append(verdicts, col.verdict(contenders))
+	}
+
+	var rows [][]string
+	for _, c := range contenders {
+		row := []string{c.name}
+		for _, col := range columns {
+			row = append(row, col.cell(c.name, baseline))
+		}
+		rows = append(rows, row)
+	}
+	return markdownTable(header, append(rows, verdicts))
+}
+
+func (col column) cell(name, baseline string) string {
+	value, ok := col.results.median(name, col.metric)
+	if !ok {
+		return "failed"
+	}
+	if base, _ := col.results.median(baseline, col.metric); base > 0 {
+		return fmt.Sprintf("%s (%.2f)", withCommas(value), value/base)
+	}
+	return withCommas(value)
+}
+
+// tolerance is the relative difference below which a verdict calls two figures even.
+const tolerance = 0.05
+
+func (col column) verdict(contenders []contender) string {
+	var others []float64
+	for _, c := range contenders {
+		if value, ok := col.results.median(c.name, col.metric); ok && c.isPeer() {
+			others = append(others, value)
+		}
+	}
+	ours, ok := col.results.median(redlatchGoRedis, col.metric)
+	if !ok || len(others) == 0 {
+		return ""
+	}
+
+	best, ifHigher, ifLower := slices.Min(others), "worse", "better"
+	if col.metric.higherIsBetter() {
+		best, ifHigher, ifLower = slices.Max(others), "better", "worse"
+	}
+	word := "even"
+	if ours > best*(1+tolerance) {
+		word = ifHigher
+	} else if ours < best*(1-tolerance) {
+		word = ifLower
+	}
+	if best == 0 {
+		return "**" + word + "**"
+	}
+	return fmt.Sprintf("**%.2f, %s**", ours/best, word)
+}
+
+// withCommas rounds a value that is not negative, and groups its digits in threes.
+func withCommas(value float64) string {
+	digits := fmt.Sprintf("%.0f", value)
+	for i := len(digits) - 3; i > 0; i -= 3 {
+		digits = digits[:i] + "," + digits[i:]
+	}
+	return digits
+}
+
+func markdownTable(header []string, rows [][]string) string {
+	var table strings.Builder
+	writeRow := func(cells []string) { fmt.Fprintf(&table, "| %s |\n", strings.Join(cells, " | ")) }
+
+	writeRow(header)
+	table.WriteString("|---" + strings.Repeat("|--:", len(header)-1) + "|\n")
+	for _, row := range rows {
+		writeRow(row)
+	}
+	return table.String()
+}
