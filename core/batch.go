@@ -211,7 +211,12 @@ func (b *batch) fail() {
 	b.completeLocked()
 	q.mu.Unlock()
 
-	node.health.recordSilence(err, b.sentAt)
+	// The last retry of an extension has only what is left of the lease. Its timeout says nothing about
+	// the node, and must not hide why the earlier tries failed.
+	hadTimeToReply := waited >= min(node.health.retransmissionTimeout(), node.client.opts.Timeout)
+	if hadTimeToReply || !errors.Is(err, ErrTimeout) {
+		node.health.recordSilence(err, b.sentAt)
+	}
 	node.refresh()
 	for _, c := range b.calls {
 		c.done(result{err: explain(err, c), mayHaveRun: mayHaveRun, strayCopy: mayHaveRun})
