@@ -219,7 +219,7 @@ func (b *batch) fail() {
 	}
 	node.refresh()
 	for _, c := range b.calls {
-		c.done(result{err: explain(err, c), mayHaveRun: mayHaveRun, strayCopy: mayHaveRun})
+		c.done(result{err: err, mayHaveRun: mayHaveRun, strayCopy: mayHaveRun})
 	}
 	for _, c := range unsent {
 		c.done(result{err: err})

@@ -122,7 +122,7 @@ func explain(err error, c *call) error {
 	case failure.HasCode(err, "WRONGTYPE"):
 		message += fmt.Sprintf(" (another program or another kind of lock uses one of the keys %q)", c.keys)
 	case failure.HasCode(err, "NOPERM"), strings.Contains(reply, "ACL"), strings.Contains(reply, "user executing"):
-		// Before version 7.2, Redis does not say which command or key it denied.
+		// Redis does not say which key it denied, and before version 7.2 not which command of a script.
 		commands := append([]string{"EVAL", "EVALSHA"}, failedCommands(reply, c.script)...)
 		message += fmt.Sprintf(" (the call needs the commands %s and the keys %q; see docs/running.md)",
 			strings.Join(commands, ", "), c.keys)

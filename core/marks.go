@@ -36,7 +36,7 @@ func (m *marks) verify(ctx context.Context, n *node) error {
 	args := []string{strconv.Itoa(n.index), formatMillis(tuning.MarkTTL)}
 	reply, err := n.scripter.Eval(ctx, markScript.source, keys, args)
 	if err != nil {
-		return err
+		return explain(err, &call{script: markScript, keys: keys})
 	}
 
 	stored, isInteger := reply.(int64)
