@@ -63,15 +63,11 @@ func TestWrongPasswordEndsWaitForReady(t *testing.T) {
 		servers := startServers(t, 3, nil)
 		for _, numWrong := range []int{2, 3} {
 			// The password changes after the clients were created, since rueidis and valkey-go check it at once.
-			endpoints := endpointsOf(servers)
-			for i, s := range servers {
-				s.do(t, "ACL", "SETUSER", "app", "reset", "on", ">old", "+@all", "~*", "&*")
-				endpoints[i].username, endpoints[i].password = "app", "old"
-			}
+			endpoints := endpointsWith(t, servers, allRights)
 			p := c.connect(t, nil, endpoints...)
 			for _, s := range servers[:numWrong] {
-				s.do(t, "ACL", "SETUSER", "app", "resetpass", ">new")
-				s.do(t, "CLIENT", "KILL", "USER", "app")
+				s.do(t, "ACL", "SETUSER", endpoints[0].username, "resetpass", ">changed")
+				s.do(t, "CLIENT", "KILL", "USER", endpoints[0].username)
 			}
 
 			ctx := testContext(t)

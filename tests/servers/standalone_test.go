@@ -274,9 +274,7 @@ func TestWaitersWithDifferentTTLsShareConnections(t *testing.T) {
 		s := startServer(t)
 		for _, numTTLs := range []int{1, numWaiters} {
 			t.Run(fmt.Sprint(numTTLs, " TTLs"), func(t *testing.T) {
-				e := s.endpoint()
-				e.username, e.password = fmt.Sprint("user", numTTLs), "secret"
-				s.do(t, "ACL", "SETUSER", e.username, "on", ">secret", "+@all", "~*", "&*")
+				e := endpointsWith(t, []*server{s}, allRights)[0] // the user name identifies the connections
 				p := c.connect(t, nil, e)
 
 				for i := range numWaiters {

@@ -1,0 +1,408 @@
+package servers_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/redlatch/redlatch"
+	"github.com/redlatch/redlatch/admin"
+	"github.com/redlatch/redlatch/conformance/redistest"
+	"github.com/redlatch/redlatch/owned"
+)
+
+const aclKeyPrefix = "app:"
+
+// An aclDoc is the section "The Redis user" of docs/running.md, which these tests hold to its word.
+type aclDoc struct {
+	rights    []string            // of the user in the ACL SETUSER command
+	byFeature map[string][]string // the rows of both tables
+}
+
+func readACLDoc(t *testing.T) aclDoc {
+	t.Helper()
+	text, err := os.ReadFile("../../docs/running.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	rule := regexp.MustCompile(`(?m)^ACL SETUSER redlatch reset on >secret (.*)$`).FindSubmatch(text)
+	if rule == nil {
+		t.Fatal("docs/running.md has no ACL SETUSER command")
+	}
+
+	doc := aclDoc{rights: strings.Fields(string(rule[1])), byFeature: map[string][]string{}}
+	for _, row := range regexp.MustCompile("(?m)^\\| (.*) \\| `([+~].*)` \\|$").FindAllStringSubmatch(string(text), -1) {
+		doc.byFeature[row[1]] = strings.Fields(strings.ReplaceAll(row[2], `\|`, "|"))
+	}
+	return doc
+}
+
+func (d aclDoc) rightsFor(t *testing.T, feature string) []string {
+	t.Helper()
+	rights, ok := d.byFeature[feature]
+	if !ok {
+		t.Fatalf("docs/running.md lists no rights for %q", feature)
+	}
+	return rights
+}
+
+// minimalRights returns what is left of the user after removing every feature's rights.
+func (d aclDoc) minimalRights() []string {
+	rights := d.rights
+	for _, optional := range d.byFeature {
+		rights = without(rights, optional...)
+	}
+	return rights
+}
+
+func without(rights []string, unwanted ...string) []string {
+	return slices.DeleteFunc(slices.Clone(rights), func(r string) bool { return slices.Contains(unwanted, r) })
+}
+
+var allRights = []string{"+@all", "~*", "&*"}
+
+var lastUserID atomic.Int64
+
+// addUser creates a user with the given rights on the servers.
+func addUser(t *testing.T, servers []*server, rights ...[]string) (name, password string) {
+	t.Helper()
+	name, password = fmt.Sprint("user", lastUserID.Add(1)), "secret"
+	hasChannelPatterns := !strings.HasPrefix(servers[0].Version(), "redis 6.0")
+	args := []any{"ACL", "SETUSER", name, "reset", "on", ">" + password}
+	for _, right := range slices.Concat(rights...) {
+		if hasChannelPatterns || !strings.HasPrefix(right, "&") {
+			args = append(args, right)
+		}
+	}
+	for _, s := range servers {
+		s.do(t, args...)
+	}
+	return name, password
+}
+
+// endpointsWith returns an endpoint for each server, as a new user with the given rights.
+func endpointsWith(t *testing.T, servers []*server, rights ...[]string) []endpoint {
+	t.Helper()
+	username, password := addUser(t, servers, rights...)
+	endpoints := endpointsOf(servers)
+	for i := range endpoints {
+		endpoints[i].username, endpoints[i].password = username, password
+	}
+	return endpoints
+}
+
+// A scenario uses one feature, with a lock of the given name, and returns the first error.
+type scenario func(ctx context.Context, p *redlatch.Provider, name string) error
+
+// steps runs the functions in order until one fails.
+func steps(fns ...func() error) error {
+	for _, fn := range fns {
+		if err := fn(); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// handOver extends a lease and passes the lock to a waiter, which an operator then revokes.
+func handOver(ctx context.Context, lock redlatch.Locker) error {
+	lease, err := lock.Lock(ctx)
+	if err != nil {
+		return err
+	}
+	_ = lease.Token() // makes the server keep it after the release
+
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	next := make(chan error, 1)
+	go func() { next <- redlatch.Do(ctx, lock, func(context.Context) error { return nil }) }()
+
+	for queued := false; !queued; {
+		state, err := admin.Inspect(ctx, lock)
+		if err != nil {
+			return err
+		}
+		queued = len(state.Waiters) > 0
+		select {
+		case err := <-next:
+			return errors.Join(err, errors.New("the waiter has not waited"))
+		case <-time.After(10 * time.Millisecond):
+		}
+	}
+	return steps(
+		func() error { return lease.Confirm(ctx) },
+		func() error { return lease.Release(ctx) },
+		func() error { return <-next },
+		func() error { return revoke(ctx, lock) },
+	)
+}
+
+func revoke(ctx context.Context, lock redlatch.Locker) error {
+	if _, err := lock.Lock(ctx); err != nil {
+		return err
+	}
+	state, err := admin.Inspect(ctx, lock)
+	if err != nil {
+		return err
+	}
+	return admin.RevokeNow(ctx, lock, state.Holders[0].ID)
+}
+
+func useMutex(ctx context.Context, p *redlatch.Provider, name string) error {
+	return handOver(ctx, p.Mutex(name))
+}
+
+// optionalFeatures has a scenario for each row of the first table.
+var optionalFeatures = map[string]scenario{
+	"Notifications": func(ctx context.Context, p *redlatch.Provider, name string) error {
+		return redlatch.Do(ctx, p.Mutex(name), func(ctx context.Context) error {
+			lease, _ := redlatch.FromContext(ctx)
+			for requested := lease.ReleaseRequested(); ; { // until the subscription is open
+				if err := admin.RequestRelease(ctx, p.Mutex(name)); err != nil {
+					return err
+				}
+				select {
+				case <-requested:
+					return nil
+				case <-time.After(20 * time.Millisecond):
+				}
+			}
+		})
+	},
+	"Reader-writer locks and `Provider.Ping`": func(ctx context.Context, p *redlatch.Provider, name string) error {
+		return steps(func() error { return handOver(ctx, p.RWMutex(name)) }, func() error { return p.Ping(ctx) })
+	},
+	"Semaphores": func(ctx context.Context, p *redlatch.Provider, name string) error {
+		semaphore := newSemaphore(p, name, 1)
+		if _, err := semaphore.Available(ctx); err != nil {
+			return err
+		}
+		return handOver(ctx, semaphore.Locker())
+	},
+	"`Lease.Extend`": func(ctx context.Context, p *redlatch.Provider, name string) error {
+		mutex, _ := p.Mutex(name).With(redlatch.LockOptions{TTL: time.Minute})
+		return redlatch.Do(ctx, mutex, func(ctx context.Context) error {
+			lease, _ := redlatch.FromContext(ctx)
+			return lease.Extend(ctx, time.Hour)
+		})
+	},
+	"Owned locks": func(ctx context.Context, p *redlatch.Provider, name string) error {
+		lock := owned.New(p.Client(), name)
+		if _, err := lock.Acquire(ctx, "owner", time.Minute, []byte("data")); err != nil {
+			return err
+		}
+		if _, err := lock.Renew(ctx, "owner", time.Hour); err != nil {
+			return err
+		}
+		return lock.Release(ctx, "owner")
+	},
+	"Names that contain `}` but no hash tag": func(ctx context.Context, p *redlatch.Provider, name string) error {
+		return useMutex(ctx, p, name+"}")
+	},
+}
+
+func useEveryFeature(ctx context.Context, p *redlatch.Provider, name string) error {
+	err := useMutex(ctx, p, "{tag}"+name)
+	for feature, use := range optionalFeatures {
+		if err == nil {
+			err = use(ctx, p, name+"/"+strings.Fields(feature)[0])
+		}
+	}
+	return err
+}
+
+// runScenario runs use with a new provider and a new name.
+func runScenario(t *testing.T, c client, endpoints []endpoint, use scenario) error {
+	t.Helper()
+	p := c.connect(t, &redlatch.Options{KeyPrefix: aclKeyPrefix}, endpoints...)
+	return use(testContext(t), p, endpoints[0].username)
+}
+
+// clientRights returns what a client needs for its own purposes.
+func (d aclDoc) clientRights(t *testing.T, c client, isCluster bool) []string {
+	switch {
+	case c.name == "rueidis", c.name == "valkey-go":
+		return d.rightsFor(t, "rueidis and valkey-go")
+	case isCluster:
+		return d.rightsFor(t, "go-redis on a Cluster")
+	default:
+		return nil
+	}
+}
+
+// checkNothingDenied fails the test if a server has denied anything other than what clients send about
+// themselves when they connect, which is optional.
+func checkNothingDenied(t *testing.T, servers []*server) {
+	t.Helper()
+	for _, s := range servers {
+		entries, err := s.control.ACLLog(t.Context(), 100).Result()
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, e := range entries {
+			if !strings.HasPrefix(e.Object, "client|") {
+				t.Errorf("the server denied the %s %q to %s", e.Reason, e.Object, e.Username)
+			}
+		}
+	}
+}
+
+func TestDocumentedUserCanUseEveryFeature(t *testing.T) {
+	t.Parallel()
+	doc := readACLDoc(t)
+	forEachImage(t, func(t *testing.T, config *redistest.Config) {
+		servers := startServers(t, 3, config)
+		for _, c := range allClients {
+			for _, n := range []int{1, 3} {
+				t.Run(fmt.Sprintf("%s/%d nodes", c.name, n), func(t *testing.T) {
+					endpoints := endpointsWith(t, servers[:n], doc.rights, doc.clientRights(t, c, false))
+					if err := runScenario(t, c, endpoints, useEveryFeature); err != nil {
+						t.Error(err)
+					}
+				})
+			}
+		}
+		checkNothingDenied(t, servers)
+	})
+}
+
+func TestDocumentedUserCanUseCluster(t *testing.T) {
+	t.Parallel()
+	doc, cluster := readACLDoc(t), startCluster(t, time.Hour)
+	for _, c := range clusterClients {
+		t.Run(c.name, func(t *testing.T) {
+			e := cluster.endpoint()
+			e.username, e.password = addUser(t, cluster.primaries, doc.rights, doc.clientRights(t, c, true))
+			if err := runScenario(t, c, []endpoint{e}, useEveryFeature); err != nil {
+				t.Error(err)
+			}
+		})
+	}
+	checkNothingDenied(t, cluster.primaries)
+}
+
+func TestEachFeatureNeedsOnlyItsDocumentedRights(t *testing.T) {
+	t.Parallel()
+	doc, servers := readACLDoc(t), startServers(t, 1, nil)
+	if err := runScenario(t, goRedisClient, endpointsWith(t, servers, doc.minimalRights()), useMutex); err != nil {
+		t.Errorf("mutex: %v", err)
+	}
+	for feature, use := range optionalFeatures {
+		endpoints := endpointsWith(t, servers, doc.minimalRights(), doc.rightsFor(t, feature))
+		if err := runScenario(t, goRedisClient, endpoints, use); err != nil {
+			t.Errorf("%s: %v", feature, err)
+		}
+	}
+}
+
+// This covers the branches of the scripts that no scenario reaches.
+func TestDocumentedUserHasEveryCommandOfTheScripts(t *testing.T) {
+	t.Parallel()
+	doc := readACLDoc(t)
+	files, _ := filepath.Glob("../../*/lua/*.lua")
+	if len(files) == 0 {
+		t.Fatal("found no scripts")
+	}
+	for _, file := range files {
+		source, err := os.ReadFile(file)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, call := range regexp.MustCompile(`call\('(\w+)'`).FindAllStringSubmatch(string(source), -1) {
+			right := "+" + strings.ToLower(call[1])
+			if !slices.Contains(doc.rights, right) && right != "+info" && right != "+select" {
+				t.Errorf("%s needs %s, which the user in docs/running.md lacks", file, right)
+			}
+		}
+	}
+}
+
+func mustBeDenied(t *testing.T, err error, name string) {
+	t.Helper()
+	if nodeErr, ok := errors.AsType[*redlatch.NodeError](err); !ok || nodeErr.Temporary() || !mentions(nodeErr, name) {
+		t.Errorf("got error %v, want a permanent NodeError that names %s", err, name)
+	}
+}
+
+// This also shows that the documented user has no command that it does not need.
+func TestErrorNamesDeniedCommand(t *testing.T) {
+	t.Parallel()
+	doc := readACLDoc(t)
+	forEachImage(t, func(t *testing.T, config *redistest.Config) {
+		servers := startServers(t, 3, config)
+		for _, right := range without(doc.rights, "+subscribe") { // only the observer learns of that one
+			command, isCommand := strings.CutPrefix(right, "+")
+			if !isCommand {
+				continue
+			}
+			for _, n := range []int{1, 3} {
+				t.Run(fmt.Sprintf("%s/%d nodes", command, n), func(t *testing.T) {
+					servers[0].do(t, "SCRIPT", "FLUSH") // makes the client send EVAL
+					endpoints := endpointsWith(t, servers[:n], without(doc.rights, right))
+					mustBeDenied(t, runScenario(t, goRedisClient, endpoints, useEveryFeature), command)
+				})
+			}
+		}
+	})
+}
+
+func TestErrorNamesDeniedKey(t *testing.T) {
+	t.Parallel()
+	doc := readACLDoc(t)
+	forEachImage(t, func(t *testing.T, config *redistest.Config) {
+		servers := startServers(t, 3, config)
+		forEachClient(t, func(t *testing.T, c client) {
+			commands := slices.DeleteFunc(slices.Clone(doc.rights), func(r string) bool { return r[0] == '~' })
+			for _, tt := range []struct {
+				nodes    int
+				patterns []string
+				denied   string
+			}{
+				{1, []string{"~app:*"}, "{app:job}:state"},
+				{1, []string{"~{app:*"}, "app:job"},
+				{3, []string{"~app:job", "~{app:job}:*"}, "app:redlatch:mark"},
+			} {
+				endpoints := endpointsWith(t, servers[:tt.nodes], commands, tt.patterns, doc.clientRights(t, c, false))
+				_, err := c.connect(t, &redlatch.Options{KeyPrefix: aclKeyPrefix}, endpoints...).Mutex("job").TryLock(t.Context())
+				mustBeDenied(t, err, tt.denied)
+			}
+		})
+	})
+}
+
+func TestOptionsNeedTheirDocumentedRights(t *testing.T) {
+	t.Parallel()
+	doc, servers := readACLDoc(t), startServers(t, 1, nil)
+	for _, c := range allClients {
+		for _, tt := range []struct {
+			feature string
+			opts    redlatch.Options
+			command string
+			refusal string // the result with the right, on a new server without replicas
+		}{
+			{"`Options.RestartGuard`", redlatch.Options{RestartGuard: time.Hour}, "INFO", "GUARDED"},
+			{"`Options.MinReplicas`", redlatch.Options{MinReplicas: 1}, "WAIT", "NOREPLICAS"},
+		} {
+			t.Run(c.name+"/"+tt.command, func(t *testing.T) {
+				tt.opts.KeyPrefix, tt.opts.Expiry = aclKeyPrefix, time.Hour
+				newMutex := func(extra []string) *redlatch.Mutex {
+					endpoints := endpointsWith(t, servers, doc.rights, doc.clientRights(t, c, false), extra)
+					return c.connect(t, &tt.opts, endpoints...).Mutex(t.Name())
+				}
+
+				_, err := newMutex(nil).TryLock(t.Context())
+				mustBeDenied(t, err, tt.command)
+				eventually(t, "the attempt is undone", func() bool { return !servers[0].hasKey(t, aclKeyPrefix+t.Name()) })
+				mustFailTemporarily(t, newMutex(doc.rightsFor(t, tt.feature)), tt.refusal)
+			})
+		}
+	}
+}
