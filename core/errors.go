@@ -106,7 +106,9 @@ func invalidf(format string, args ...any) error {
 
 var (
 	// scriptLocation is what a server appends to an error that was raised inside a script.
-	scriptLocation = regexp.MustCompile(` script: [0-9a-f]{40}, on @\w+:(\d+)\.?`)
+	scriptLocation = regexp.MustCompile(` script: [0-9a-f]{40}, on @\w+:\d+\.?`)
+	// scriptLine finds the line at which an error was raised, also in the format of Redis 6.
+	scriptLine = regexp.MustCompile(`@user_script:(\d+)`)
 	// commandOnLine finds the command that a line of Lua sends.
 	commandOnLine = regexp.MustCompile(`redis\.call\('(\w+)'`)
 )
@@ -123,7 +125,7 @@ func explain(err error, c *call) error {
 		message += fmt.Sprintf(" (another program or another kind of lock uses one of the keys %q)", c.keys)
 	case failure.HasCode(err, "NOPERM"), strings.Contains(reply, "ACL"), strings.Contains(reply, "user executing"):
 		// Redis does not say which key it denied, and before version 7.2 not which command of a script.
-		commands := append([]string{"EVAL", "EVALSHA"}, failedCommands(reply, c.script)...)
+		commands := append([]string{"EVAL", "EVALSHA"}, failedCommands(err, c.script)...)
 		message += fmt.Sprintf(" (the call needs the commands %s and the keys %q; see docs/running.md)",
 			strings.Join(commands, ", "), c.keys)
 	}
@@ -131,8 +133,8 @@ func explain(err error, c *call) error {
 }
 
 // failedCommands returns the commands on the line of the script that an error reply points to.
-func failedCommands(reply string, script *Script) (commands []string) {
-	location := scriptLocation.FindStringSubmatch(reply)
+func failedCommands(err error, script *Script) (commands []string) {
+	location := scriptLine.FindStringSubmatch(err.Error())
 	if location == nil {
 		return nil
 	}

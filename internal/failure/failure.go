@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"regexp"
 	"slices"
 	"strings"
 )
@@ -74,10 +75,8 @@ func Reply(err error) string {
 	if err == nil {
 		return ""
 	}
-	text := err.Error()
-	code, message, _ := strings.Cut(text, " ")
-	if len(code) > 1 && message != "" && strings.Trim(code, "ABCDEFGHIJKLMNOPQRSTUVWXYZ") == "" {
-		return text
+	if text := err.Error(); startsWithCode(text) {
+		return unwrapScriptError(text)
 	}
 
 	switch err := err.(type) {
@@ -91,6 +90,23 @@ func Reply(err error) string {
 		}
 	}
 	return ""
+}
+
+func startsWithCode(text string) bool {
+	code, message, _ := strings.Cut(text, " ")
+	return len(code) > 1 && message != "" && strings.Trim(code, "ABCDEFGHIJKLMNOPQRSTUVWXYZ") == ""
+}
+
+// redis6ScriptError is what Redis 6 puts in front of an error that was raised inside a script.
+var redis6ScriptError = regexp.MustCompile(`^ERR Error running script \(call to \w+\): (@user_script: ?\d+: )+-?`)
+
+// unwrapScriptError returns a reply in the form that Redis 7 uses, which starts with the original code.
+func unwrapScriptError(reply string) string {
+	inner := redis6ScriptError.ReplaceAllString(reply, "")
+	if !startsWithCode(inner) {
+		return "ERR " + inner
+	}
+	return inner
 }
 
 // HasCode reports whether err wraps an error reply with the given code.

@@ -42,6 +42,19 @@ func TestErrorRepliesAreClassified(t *testing.T) {
 	}
 }
 
+func TestScriptErrorsOfRedis6AreUnwrapped(t *testing.T) {
+	const prefix = "ERR Error running script (call to f_625067d7): @user_script:81: "
+	for inner, want := range map[string]string{
+		"@user_script: 81: -READONLY You can't write":     "READONLY You can't write",
+		"@user_script: 81: The user executing the script": "ERR The user executing the script",
+		"WRONGTYPE Operation against a key":               "WRONGTYPE Operation against a key",
+	} {
+		if got := failure.Reply(nest(errors.New(prefix + inner))); got != want {
+			t.Errorf("Reply = %q, want %q", got, want)
+		}
+	}
+}
+
 func TestOtherErrorsAreTransient(t *testing.T) {
 	for _, text := range []string{"EOF", "A client error", "Loading data", "the server said NOAUTH", "i/o timeout"} {
 		err := nest(errors.New(text))
