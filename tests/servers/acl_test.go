@@ -238,8 +238,8 @@ func (d aclDoc) clientRights(t *testing.T, c client, isCluster bool) []string {
 	}
 }
 
-// checkNothingDenied fails the test if a server has denied anything other than what clients send about
-// themselves when they connect, which is optional.
+// checkNothingDenied fails the test if a server has denied anything that is not optional. Clients introduce
+// themselves with CLIENT, and on Redis 6 a script cannot ask whether it may SELECT without trying.
 func checkNothingDenied(t *testing.T, servers []*server) {
 	t.Helper()
 	for _, s := range servers {
@@ -248,7 +248,8 @@ func checkNothingDenied(t *testing.T, servers []*server) {
 			t.Fatal(err)
 		}
 		for _, e := range entries {
-			if !strings.HasPrefix(e.Object, "client|") {
+			isOptional := strings.HasPrefix(e.Object, "client") || e.Object == "select"
+			if !isOptional {
 				t.Errorf("the server denied the %s %q to %s", e.Reason, e.Object, e.Username)
 			}
 		}

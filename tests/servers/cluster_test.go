@@ -3,6 +3,7 @@ package servers_test
 import (
 	"context"
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -41,7 +42,7 @@ func startReplicatedCluster(t *testing.T, nodeTimeout time.Duration) *cluster {
 	for i, replica := range c.replicas {
 		primary := c.primaries[i]
 		primary.do(t, "CONFIG", "SET", "repl-diskless-sync-delay", 0)
-		busPort := primary.control.ConfigGet(t.Context(), "cluster-port").Val()["cluster-port"]
+		busPort := ownBusPort.FindStringSubmatch(primary.control.ClusterNodes(t.Context()).Val())[1]
 		replica.do(t, "CLUSTER", "MEET", "127.0.0.1", primary.port(), busPort)
 		eventually(t, "the replica knows its primary", func() bool {
 			return replica.control.ClusterReplicate(t.Context(), primary.clusterID(t)).Err() == nil
@@ -53,6 +54,8 @@ func startReplicatedCluster(t *testing.T, nodeTimeout time.Duration) *cluster {
 	c.awaitAgreement(t)
 	return c
 }
+
+var ownBusPort = regexp.MustCompile(`@(\d+)\S* myself`)
 
 // awaitAgreement waits until every server is connected to every other and knows its role. A cluster serves
 // requests before that, but cannot yet forward messages or fail over.
@@ -255,10 +258,14 @@ func TestLeasesAreExtendedDuringSlotMigration(t *testing.T) {
 	m := cluster.beginMigration(t, tag, 0, 1)
 	var waiters []*waiter
 	for _, c := range clusterClients {
-		waiters = append(waiters, startWaiter(t, c.connect(t, nil, cluster.endpoint()).Mutex(tag+c.name+"/free")))
+		mutex := c.connect(t, nil, cluster.endpoint()).Mutex(tag + c.name + "/free")
+		mustFailTemporarily(t, mutex, "TRYAGAIN")
+		waiters = append(waiters, startWaiter(t, mutex))
 	}
-	eventually(t, "calls are rejected", func() bool { return m.to.info("errorstat_TRYAGAIN") != "" })
 	awaitExtension(t, leases...)
+	for _, w := range waiters {
+		w.mustBeWaiting(t)
+	}
 
 	if moved := m.moveKeys(t); moved < len(leases) {
 		t.Fatalf("only %d keys were in the slot", moved)

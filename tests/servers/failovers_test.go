@@ -29,7 +29,15 @@ func TestMeasureFailovers(t *testing.T) {
 	g := startSentinelGroup(t, *numReplicas)
 	lockers := newUniqueLockers(t, g)
 
-	for range *numFailovers {
+	completed := 0
+	defer func() {
+		t.Logf("after %d failovers:", completed)
+		for _, l := range lockers {
+			t.Log(l)
+		}
+	}()
+
+	for ; completed < *numFailovers; completed++ {
 		failOverUnderLoad(t, g, lockers, func() {
 			if *killPrimary {
 				redistest.Do(t, g.killPrimary(t).RestartEmpty)
@@ -37,9 +45,6 @@ func TestMeasureFailovers(t *testing.T) {
 				g.requestFailover(t)
 			}
 		})
-	}
-	for _, l := range lockers {
-		t.Log(l)
 	}
 }
 

@@ -1,0 +1,234 @@
+package linear_test
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"math/rand/v2"
+	"os"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/anishathalye/porcupine"
+	"github.com/redis/go-redis/v9"
+
+	"github.com/redlatch/redlatch"
+	"github.com/redlatch/redlatch/adapters/goredis"
+	"github.com/redlatch/redlatch/conformance/redistest"
+	"github.com/redlatch/redlatch/core"
+	"github.com/redlatch/redlatch/tests/leaks"
+)
+
+func TestMain(m *testing.M) { os.Exit(leaks.Check(redistest.Main(m))) }
+
+const (
+	minTTL, maxTTL = 10 * time.Millisecond, 40 * time.Millisecond
+
+	numProviders = 4
+	runTime      = time.Second
+	maxRuns      = 60 // for a test that repeats runs until it has seen what it is looking for
+)
+
+func randomTTL() time.Duration { return minTTL + rand.N(maxTTL-minTTL) }
+
+// A lockKind returns a random way of holding a lock.
+type lockKind func(p *redlatch.Provider, name string, opts redlatch.LockOptions) (redlatch.Locker, error)
+
+func mutex(p *redlatch.Provider, name string, opts redlatch.LockOptions) (redlatch.Locker, error) {
+	return p.Mutex(name).With(opts)
+}
+
+func rwMutex(p *redlatch.Provider, name string, opts redlatch.LockOptions) (redlatch.Locker, error) {
+	m, err := p.RWMutex(name).With(opts)
+	if err != nil || rand.N(3) == 0 {
+		return m, err
+	}
+	return m.RLocker(), nil
+}
+
+func semaphore(p *redlatch.Provider, name string, opts redlatch.LockOptions) (redlatch.Locker, error) {
+	s, err := p.Semaphore(name, 4)
+	if err != nil {
+		return nil, err
+	}
+	if s, err = s.With(opts); err != nil {
+		return nil, err
+	}
+	return s.LockerN(1 + rand.N(3))
+}
+
+// useOnce acquires a lock and does a few random things with it. It ignores errors, which the faults and the
+// short TTLs make common; only the replies of the server are checked.
+func useOnce(ctx context.Context, lock redlatch.Locker) {
+	acquire := lock.TryLock
+	if rand.N(2) == 0 {
+		acquire = redlatch.Within(lock, 2*randomTTL()).Lock
+	}
+	lease, err := acquire(ctx)
+	if err != nil {
+		time.Sleep(rand.N(minTTL))
+		return
+	}
+
+	for range rand.N(4) {
+		switch rand.N(5) {
+		case 0:
+			_ = lease.Confirm(ctx)
+		case 1:
+			_ = lease.HoldAtLeast(ctx, randomTTL())
+		default:
+			// If the first request arrives late, it must not undo the second.
+			_ = lease.Extend(ctx, minTTL)
+			_ = lease.Extend(ctx, 2*randomTTL())
+		}
+		time.Sleep(rand.N(minTTL))
+	}
+	if rand.N(3) != 0 { // otherwise the lock expires
+		_ = lease.Release(ctx)
+	}
+}
+
+// run lets several providers use a new lock for runTime, and returns what happened. bug may be nil.
+func run(t *testing.T, server core.Scripter, kind lockKind, bug bug) *recorder {
+	t.Helper()
+	r := newRecorder(t, server, bug)
+	name := fmt.Sprint(t.Name(), "/", rand.Uint64())
+	ctx, cancel := context.WithTimeout(t.Context(), runTime)
+	defer cancel()
+
+	// The long timeout keeps queue entries from expiring.
+	opts := &redlatch.Options{Label: "-", Timeout: time.Hour, MaxBusyWait: minTTL}
+	var wg sync.WaitGroup
+	for range numProviders {
+		p, err := redlatch.New(opts, r)
+		if err != nil {
+			t.Fatal(err)
+		}
+		wg.Go(func() {
+			defer p.Close()
+			for ctx.Err() == nil {
+				lock, err := kind(p, name, redlatch.LockOptions{TTL: randomTTL()})
+				if err != nil {
+					t.Error(err)
+					return
+				}
+				useOnce(ctx, lock)
+			}
+		})
+	}
+	wg.Wait()
+	r.stop()
+	return r
+}
+
+func startServer(t *testing.T, image redistest.Image) core.Scripter {
+	t.Helper()
+	servers := redistest.Start(t, 1, &redistest.Config{Image: image})
+	redistest.NeedReal(t, servers)
+
+	// If the client resent a call, the server would run it without it being recorded.
+	client := redis.NewClient(&redis.Options{Addr: servers[0].Addr(), MaxRetries: -1, ReadTimeout: time.Minute})
+	t.Cleanup(func() { client.Close() })
+	return goredis.New(client)
+}
+
+func check(history []porcupine.Operation) (porcupine.CheckResult, porcupine.LinearizationInfo) {
+	return porcupine.CheckOperationsVerbose(model, history, time.Minute)
+}
+
+// describeFailure lists the calls around the point at which the model could not go on.
+func describeFailure(history []porcupine.Operation, info porcupine.LinearizationInfo) string {
+	byLength := func(a, b []porcupine.Operation) int { return len(a) - len(b) }
+	explained := slices.MaxFunc(append(info.PartialLinearizationsOperations()[0], nil), byLength)
+	rest := slices.DeleteFunc(slices.Clone(history), func(op porcupine.Operation) bool { return slices.Contains(explained, op) })
+	slices.SortFunc(rest, func(a, b porcupine.Operation) int { return cmp.Compare(a.Call, b.Call) })
+
+	var text strings.Builder
+	list := func(title string, ops []porcupine.Operation) {
+		fmt.Fprintln(&text, title)
+		for _, op := range ops {
+			fmt.Fprintf(&text, "\t%+v -> %+v\n", op.Input, op.Output)
+		}
+	}
+	list("the last calls that the model explains:", explained[max(0, len(explained)-25):])
+	list("the first that it does not:", rest[:min(5, len(rest))])
+	return text.String()
+}
+
+// mustOccur lists the faults and outcomes without which a test has not shown much.
+var mustOccur = []string{
+	"lost request", "lost reply", "resent call", "late call", "late duplicate",
+	"acquire OK", "acquire REFUSED", "acquire QUEUED", "extend OK", "extend REFUSED",
+	"setttl OK", "setttl REFUSED", "release OK", "release REFUSED",
+}
+
+func TestScriptsAreLinearizable(t *testing.T) {
+	t.Parallel()
+	for _, image := range redistest.Images(t) {
+		server := startServer(t, image)
+		for name, kind := range map[string]lockKind{"mutex": mutex, "rw": rwMutex, "semaphore": semaphore} {
+			t.Run(string(image)+"/"+name, func(t *testing.T) {
+				t.Parallel()
+				const minRuns = 3
+				missing := slices.Clone(mustOccur)
+				for runs := 0; runs < minRuns || len(missing) > 0; runs++ {
+					if runs == maxRuns {
+						t.Fatalf("these never occurred: %q", missing)
+					}
+					r := run(t, server, kind, nil)
+					if result, info := check(r.history); result != porcupine.Ok {
+						t.Fatalf("the result for %d calls is %s; %s", len(r.history), result, describeFailure(r.history, info))
+					}
+					missing = slices.DeleteFunc(missing, func(event string) bool { return r.counts[event] > 0 })
+				}
+			})
+		}
+	}
+}
+
+// setArg returns a bug that replaces an argument of one script, if the call has that argument.
+func setArg(script string, index int, change func(string) string) bug {
+	return func(name string, args []string) {
+		if name == script && index < len(args) {
+			args[index] = change(args[index])
+		}
+	}
+}
+
+func TestModelCatchesBugs(t *testing.T) {
+	t.Parallel()
+	to := func(value string) func(string) string { return func(string) string { return value } }
+	replace := func(from, to string) func(string) string { return strings.NewReplacer(from, to).Replace }
+	clock := func(string) string { return strconv.FormatInt(time.Now().UnixMicro(), 10) }
+
+	server := startServer(t, "")
+	for _, tt := range []struct {
+		name string
+		kind lockKind
+		bug  bug
+	}{
+		{"lock expires early", mutex, setArg("acquire", acquireTTLArg, to("1"))},
+		{"lock expires late", mutex, setArg("acquire", acquireTTLArg, to("200"))},
+		{"extension does nothing", mutex, setArg("extend", extendTTLArg, to("0"))},
+		{"late request shortens the TTL", rwMutex, setArg("setttl", versionArg, clock)},
+		{"minimum hold time is ignored", mutex, setArg("release", minHoldArg, to("1"))},
+		{"waiter jumps the queue", mutex, setArg("acquire", ticketArg, to("-1"))},
+		{"writer joins readers", rwMutex, setArg("acquire", modeArg, to("read"))},
+		{"one permit too many", semaphore, setArg("acquire", modeArg, replace("/4", "/5"))},
+		{"weight is ignored", semaphore, setArg("acquire", modeArg, to("1/4"))},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			t.Parallel()
+			for range maxRuns {
+				if result, _ := check(run(t, server, tt.kind, tt.bug).history); result == porcupine.Illegal {
+					return
+				}
+			}
+			t.Error("the model accepted every history")
+		})
+	}
+}
