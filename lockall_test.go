@@ -1,0 +1,156 @@
+//go:build go1.25
+
+package redlatch_test
+
+import (
+	"context"
+	"testing"
+	"time"
+
+	"github.com/redlatch/redlatch"
+	"github.com/redlatch/redlatch/internal/fake"
+	"github.com/redlatch/redlatch/internal/want"
+)
+
+// lockAll adapts LockAll for fake.Go.
+func lockAll(lockers ...redlatch.Locker) func(context.Context) (*redlatch.Lease, error) {
+	return func(ctx context.Context) (*redlatch.Lease, error) { return redlatch.LockAll(ctx, lockers...) }
+}
+
+// isFree reports whether TryLock succeeds.
+func isFree(t *testing.T, l redlatch.Locker) bool {
+	fake.Sleep(0)
+	lease, err := l.TryLock(t.Context())
+	return err == nil && lease.Release(t.Context()) == nil
+}
+
+// A funcLocker is a custom Locker that calls a function before it grants the lock.
+type funcLocker struct {
+	name   string
+	onLock func()
+}
+
+func (f funcLocker) Name() string { return f.name }
+
+func (f funcLocker) TryLock(context.Context) (*redlatch.Lease, error) { panic("TryLock was called") }
+
+func (f funcLocker) Lock(ctx context.Context) (*redlatch.Lease, error) {
+	f.onLock()
+	lease, _ := redlatch.NewLease(ctx, redlatch.LeaseConfig{Lock: f})
+	return lease, nil
+}
+
+func TestLockAllTakesFreeLocksInOneRoundTrip(t *testing.T) {
+	fake.Run(t, func(t *testing.T) {
+		node := fake.NewNode()
+		node.On("acquire", fake.After(10*ms, fake.Grant(7)))
+		locks := newProvider(t, node)
+		lease, err := redlatch.LockAll(t.Context(), locks.Mutex("b"), locks.Mutex("a"), locks.RWMutex("a"), locks.Mutex("b"))
+		want.NoError(t, err)
+
+		want.Equal(t, "attempts", node.Millis("acquire"), []int{0, 0, 0})
+		want.Equal(t, "Name", lease.Name(), "b, a, a, b")
+		want.Equal(t, "tokens", []int64{lease.Token(), lease.Members()[3].Token()}, []int64{0, 7})
+		want.NoError(t, lease.Release(t.Context()))
+		want.Equal(t, "releases", node.Count("release"), 3)
+	})
+}
+
+func TestLockAllHoldsOnlyEarlierLocksWhileItWaits(t *testing.T) {
+	fake.Run(t, func(t *testing.T) {
+		locks := newProvider(t, fake.NewMutexNode())
+		a, b, c := locks.Mutex("a"), locks.Mutex("b"), locks.Mutex("c")
+		holder := fake.Lock(t, b)
+
+		call := fake.Go(t.Context(), lockAll(c, b, a))
+		want.Equal(t, "a and c are free", []bool{isFree(t, a), isFree(t, c)}, []bool{false, true})
+		want.NoError(t, holder.Release(t.Context()))
+		call.Lease(t)
+		want.Equal(t, "c is free", isFree(t, c), false)
+	})
+}
+
+func TestLockAllReleasesEverythingIfItFails(t *testing.T) {
+	fake.Run(t, func(t *testing.T) {
+		locks := newProvider(t, fake.NewMutexNode())
+		a, b := locks.Mutex("a"), locks.Mutex("b")
+		fake.Lock(t, b)
+
+		err := fake.Go(fake.Timeout(t, time.Second), lockAll(a, b)).Err()
+		want.ErrorIs(t, err, redlatch.ErrNotAcquired, context.DeadlineExceeded)
+		want.Equal(t, "a is free", isFree(t, a), true)
+
+		err = fake.Go(t.Context(), lockAll(redlatch.HoldAtMost(a, time.Second), b)).Err()
+		want.ErrorIs(t, err, redlatch.ErrLost)
+		want.Equal(t, "a is free after a loss", isFree(t, a), true)
+	})
+}
+
+type panickingLocker struct{ redlatch.Locker }
+
+func (p panickingLocker) Unwrap() redlatch.Locker                     { return p.Locker }
+func (panickingLocker) Lock(context.Context) (*redlatch.Lease, error) { panic("boom") }
+
+func TestLockAllReleasesEverythingAfterAPanic(t *testing.T) {
+	fake.Run(t, func(t *testing.T) {
+		locks := newProvider(t, fake.NewMutexNode())
+		fake.Lock(t, locks.Mutex("b"))
+		defer func() {
+			want.Equal(t, "panic", recover(), "boom")
+			want.Equal(t, "a is free", isFree(t, locks.Mutex("a")), true)
+		}()
+		_, _ = redlatch.LockAll(t.Context(), locks.Mutex("a"), panickingLocker{locks.Mutex("b")})
+	})
+}
+
+func TestLockAllTakesCustomLocksOneByOne(t *testing.T) {
+	var order []string
+	named := func(name string) redlatch.Locker { return funcLocker{name, func() { order = append(order, name) }} }
+	_, err := redlatch.LockAll(t.Context(), named("b"), named("c"), named("a"))
+	want.NoError(t, err)
+	want.Equal(t, "order", order, []string{"a", "b", "c"})
+}
+
+func TestLockAllDoesNotTryALockWithAMinimumHoldEarly(t *testing.T) {
+	fake.Run(t, func(t *testing.T) {
+		node := fake.NewMutexNode()
+		locks := newProvider(t, node)
+		fake.Lock(t, locks.Mutex("a"))
+		fake.Go(t.Context(), lockAll(locks.Mutex("a"), redlatch.WaitForReady(redlatch.HoldAtLeast(locks.Mutex("b"), ms))))
+		for _, call := range node.Calls("acquire") {
+			want.Equal(t, "key", call.Keys[0], "a")
+		}
+	})
+}
+
+func TestLockAllDetectsDeadlockBeforeAcquiring(t *testing.T) {
+	fake.Run(t, func(t *testing.T) {
+		node := fake.NewMutexNode()
+		locks := newProvider(t, node)
+		a, b := locks.Mutex("a"), locks.Mutex("b")
+		ctx := fake.Lock(t, b).Context()
+
+		want.ErrorIs(t, fake.Go(ctx, lockAll(a, b)).Err(), redlatch.ErrDeadlock)
+		want.Equal(t, "attempts", node.Count("acquire"), 1)
+		want.ErrorIs(t, fake.Go(ctx, lockAll(a, redlatch.Within(b, 0))).Err(), redlatch.ErrNotAcquired)
+	})
+}
+
+func TestLockAllRejectsAmbiguousLists(t *testing.T) {
+	locks, others := newProvider(t, fake.NewNode()), newProvider(t, fake.NewNode())
+	s, err := locks.Semaphore("s", 2)
+	want.NoError(t, err)
+
+	for message, lockers := range map[string][]redlatch.Locker{
+		"no locks were given":         nil,
+		"lock 1 is nil":               {locks.Mutex("m"), redlatch.Within((*redlatch.Mutex)(nil), 0)},
+		"use LockerN":                 {s.Locker(), s.Locker()},
+		"reading and writing at once": {locks.RWMutex("m"), locks.RWMutex("m").RLocker()},
+		`"m", but are not known`:      {locks.Mutex("m"), others.Mutex("m")},
+		`"custom", but are not known`: {funcLocker{name: "custom"}, funcLocker{name: "custom"}},
+	} {
+		_, err := redlatch.LockAll(t.Context(), lockers...)
+		want.ErrorIs(t, err, redlatch.ErrInvalid)
+		want.ErrorContains(t, err, message)
+	}
+}

@@ -1,0 +1,126 @@
+//go:build go1.25
+
+package observe_test
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"log/slog"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/redlatch/redlatch/internal/fake"
+	"github.com/redlatch/redlatch/internal/want"
+	"github.com/redlatch/redlatch/observe"
+)
+
+func TestCombineCallsAllObserversInOrderDespiteAPanic(t *testing.T) {
+	var called []string
+	defer func() {
+		want.Equal(t, "panic", recover(), "boom")
+		want.Equal(t, "observers", called, []string{"first", "last"})
+	}()
+	observe.Combine(
+		func(observe.Event) { called = append(called, "first") },
+		nil,
+		func(observe.Event) { panic("boom") },
+		func(observe.Event) { called = append(called, "last") },
+	)(observe.Event{})
+}
+
+// A logBuffer collects log records as lines of text.
+type logBuffer struct {
+	mu    sync.Mutex
+	lines []string
+}
+
+func (b *logBuffer) Write(record []byte) (int, error) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	_, withoutTime, _ := strings.Cut(strings.TrimSpace(string(record)), " ")
+	b.lines = append(b.lines, withoutTime)
+	return len(record), nil
+}
+
+// take returns the lines that were logged since the last call.
+func (b *logBuffer) take() (lines []string) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	lines, b.lines = b.lines, nil
+	return lines
+}
+
+func newLog(level slog.Level) (func(observe.Event), *logBuffer) {
+	buffer := new(logBuffer)
+	return observe.Log(slog.New(slog.NewTextHandler(buffer, &slog.HandlerOptions{Level: level}))), buffer
+}
+
+func TestLogLevelsAndMessages(t *testing.T) {
+	denied := errors.New("NOPERM denied")
+	for _, tt := range []struct {
+		event          observe.Event
+		level, message string
+	}{
+		{observe.Event{Kind: observe.NodeDown}, "WARN", "node down"},
+		{observe.Event{Kind: observe.Lost}, "WARN", "lease lost"},
+		{observe.Event{Kind: observe.Dropped}, "WARN", "events dropped"},
+		{observe.Event{Kind: observe.Released, Err: io.EOF}, "WARN", "release not confirmed"},
+		{observe.Event{Kind: observe.Unsubscribed, Err: denied}, "WARN", "unsubscribed"},
+		{observe.Event{Kind: observe.NodeUp}, "INFO", "node up"},
+		{observe.Event{Kind: observe.Acquired, Waited: 10 * time.Second}, "INFO", "lock acquired"},
+		{observe.Event{Kind: observe.Acquired, Waited: 9 * time.Second}, "DEBUG", "lock acquired"},
+		{observe.Event{Kind: observe.Released}, "DEBUG", "lease released"},
+		{observe.Event{Kind: observe.Unsubscribed, Err: io.EOF}, "DEBUG", "unsubscribed"},
+	} {
+		log, buffer := newLog(slog.LevelDebug)
+		log(tt.event)
+		prefix := fmt.Sprintf(`level=%s msg="redlatch: %s"`, tt.level, tt.message)
+		if lines := buffer.take(); len(lines) != 1 || !strings.HasPrefix(lines[0], prefix) {
+			t.Errorf("logged %q, want one line that starts with %s", lines, prefix)
+		}
+	}
+}
+
+func TestLogWritesOnlyTheFieldsThatAreSet(t *testing.T) {
+	log, buffer := newLog(slog.LevelDebug)
+	log(observe.Event{Kind: "new", Node: -1})
+	log(observe.Event{
+		Kind: "new", Lock: "m", Type: "rw", Shared: true, ID: "x", Token: 7, Addr: "host", Reason: observe.Outage,
+		Err: io.EOF, Took: 1, Waited: 2, Validity: 3, Position: 4, Count: 5,
+	})
+	want.Equal(t, "log", buffer.take(), []string{
+		`level=DEBUG msg="redlatch: new"`,
+		`level=DEBUG msg="redlatch: new" lock=m type=rw shared=true id=x token=7 node=0 addr=host reason=outage ` +
+			`err=EOF took=1ns waited=2ns validity=3ns position=4 count=5`,
+	})
+}
+
+func TestLogThrottlesSimilarEvents(t *testing.T) {
+	fake.Run(t, func(t *testing.T) {
+		log, buffer := newLog(slog.LevelWarn)
+		loseLeases := func(count int64) {
+			for token := range count {
+				log(observe.Event{Kind: observe.Lost, Token: token + 1, Node: -1})
+			}
+		}
+
+		loseLeases(100)
+		want.Equal(t, "lines at the start of a burst", len(buffer.take()), 5)
+		for node := range 10 {
+			log(observe.Event{Kind: observe.NodeDown, Node: node})
+		}
+		want.Equal(t, "lines for unrelated events", len(buffer.take()), 10)
+
+		fake.Sleep(10 * time.Second)
+		want.Equal(t, "summary", buffer.take(), []string{`level=WARN msg="redlatch: lease lost" token=100 skipped=94`})
+		loseLeases(2)
+		fake.Sleep(20 * time.Second)
+		want.Equal(t, "summary", buffer.take(), []string{`level=WARN msg="redlatch: lease lost" token=2 skipped=1`})
+
+		loseLeases(100)
+		want.Equal(t, "lines at the start of the next burst", len(buffer.take()), 5)
+	})
+}

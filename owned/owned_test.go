@@ -1,0 +1,235 @@
+//go:build go1.25
+
+package owned_test
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/redlatch/redlatch/core"
+	"github.com/redlatch/redlatch/internal/fake"
+	"github.com/redlatch/redlatch/internal/tuning"
+	"github.com/redlatch/redlatch/internal/want"
+	"github.com/redlatch/redlatch/owned"
+)
+
+const (
+	ms = time.Millisecond
+
+	ownedID = "owned:0123456789abcdef0123456789abcdef"
+	mutexID = "0123456789abcdef0123456789abcdef"
+)
+
+// Replies to lua/read.lua.
+var (
+	free         = fake.Reply([]any{"", 0, "", "", 0, 0})
+	heldAsMutex  = fake.Reply([]any{mutexID, 1000, "", "", 0, 0})
+	uncommitted  = fake.Reply([]any{ownedID, 1000, "", "", 0, 0})
+	heldByAlice  = aliceHolds(1000, 0)
+	heldByBob    = fake.Reply([]any{ownedID + ":bob", 1000, "bob", "", 8, 0})
+	alicesRecord = owned.Record{Owner: "alice", Data: []byte("secret"), Token: 7, ValidUntil: at(988 * ms)}
+)
+
+func aliceHolds(millisLeft, version int) fake.Handler {
+	return fake.Reply([]any{ownedID, millisLeft, "alice", "secret", 7, version})
+}
+
+func at(d time.Duration) time.Time { return fake.Start.Add(d) }
+
+func wantRecord(t *testing.T, got, expected owned.Record) {
+	t.Helper()
+	got.ValidUntil = got.ValidUntil.UTC()
+	want.Equal(t, "record", got, expected)
+}
+
+// newLock returns a lock on one node for each handler, which says how that node replies to reads.
+func newLock(t *testing.T, reads ...fake.Handler) (*owned.Lock, []*fake.Node) {
+	nodes := fake.NewNodes(len(reads))
+	for i, node := range nodes {
+		node.On("read", reads[i])
+	}
+	return owned.New(fake.NewClient(t, nil, nodes...), "m"), nodes
+}
+
+func TestInvalidArgumentsSendNothing(t *testing.T) {
+	fake.Run(t, func(t *testing.T) {
+		lock, nodes := newLock(t, free)
+		ctx, longest, largest := t.Context(), strings.Repeat("a", owned.MaxOwnerSize), make([]byte, owned.MaxDataSize)
+		errorOf := func(_ owned.Record, err error) error { return err }
+
+		for _, err := range []error{
+			errorOf(lock.Acquire(ctx, "", time.Second, nil)),
+			errorOf(lock.Acquire(ctx, longest+"a", time.Second, nil)),
+			errorOf(lock.Acquire(ctx, "alice", 0, nil)),
+			errorOf(lock.Acquire(ctx, "alice", 1000*24*time.Hour, nil)),
+			errorOf(lock.Acquire(ctx, "alice", time.Second, make([]byte, owned.MaxDataSize+1))),
+			errorOf(lock.Renew(ctx, "", time.Second)),
+			errorOf(lock.Renew(ctx, "alice", -time.Second)),
+			lock.Release(ctx, ""),
+		} {
+			want.ErrorIs(t, err, core.ErrInvalid)
+		}
+		want.Equal(t, "calls", nodes[0].Count("acquire")+nodes[0].Count("read"), 0)
+		want.NoError(t, errorOf(lock.Acquire(ctx, longest, time.Second, largest)))
+	})
+}
+
+func TestAcquireTakesTheMutexBrieflyAndThenCommits(t *testing.T) {
+	fake.Run(t, func(t *testing.T) {
+		node := fake.NewNode()
+		node.SetReplicas(1)
+		node.On("acquire", fake.After(10*ms, fake.Grant(7)))
+		client := fake.NewClient(t, &core.Options{MinReplicas: 1}, node)
+		record, err := owned.New(client, "m").Acquire(t.Context(), "alice", time.Minute, []byte("data"))
+		want.NoError(t, err)
+		wantRecord(t, record, owned.Record{Owner: "alice", Data: []byte("data"), Token: 7, ValidUntil: at(59398 * ms)})
+
+		acquire, commit := node.Last("acquire"), node.Last("commit")
+		want.Equal(t, "keys", commit.Keys, []string{"m", "{m}:state", "{m}:queue", "{m}:waiters", "{m}:owner"})
+		want.Equal(t, "provisional TTL", acquire.Arg(3), "9000")
+		want.Equal(t, "commit", commit.Args, []string{acquire.ID(), "60000", "65000", "alice", "data", "7"})
+		want.Equal(t, "replicas", commit.Replicas, 1)
+
+		fake.Sleep(30 * time.Second)
+		want.NoError(t, client.Close())
+		want.Equal(t, "further calls", node.Count("extend")+node.Count("release"), 0)
+	})
+}
+
+func TestAcquireReleasesTheMutexIfTheCommitFails(t *testing.T) {
+	for name, tt := range map[string]struct {
+		commits []fake.Handler
+		message string
+	}{
+		"refused":   {[]fake.Handler{fake.OK, fake.Refuse, fake.Refuse}, "lease lost"},
+		"undecided": {[]fake.Handler{fake.OK, fake.Refuse, fake.Loading}, "node 2: LOADING"},
+		"too slow":  {[]fake.Handler{fake.After(990*ms, fake.OK)}, "lease lost"},
+	} {
+		fake.Subtest(t, name, func(t *testing.T) {
+			lock, nodes := newLock(t, slices.Repeat([]fake.Handler{free}, len(tt.commits))...)
+			for i, node := range nodes {
+				node.On("commit", tt.commits[i])
+			}
+			_, err := lock.Acquire(t.Context(), "alice", time.Second, nil)
+			want.ErrorContains(t, err, tt.message)
+			fake.Sleep(0)
+			want.Equal(t, "releases", nodes[0].Count("release"), 1)
+		})
+	}
+}
+
+func TestRefusedAcquireDescribesTheHolder(t *testing.T) {
+	for name, tt := range map[string]struct {
+		read     fake.Handler
+		message  string
+		attempts int
+	}{
+		"same owner":    {heldByAlice, `already held by the same owner, "alice"`, 1},
+		"another owner": {heldByBob, `held by "bob"`, 1},
+		"mutex":         {heldAsMutex, "held or awaited by another client", 1},
+		"no record yet": {uncommitted, "held or awaited by another client", 1 + tuning.SplitVoteRetries},
+		"free again":    {free, "held or awaited by another client", 1 + tuning.SplitVoteRetries},
+	} {
+		fake.Subtest(t, name, func(t *testing.T) {
+			lock, nodes := newLock(t, tt.read)
+			nodes[0].On("acquire", fake.Refuse)
+			_, err := lock.Acquire(t.Context(), "alice", time.Second, nil)
+
+			want.ErrorIs(t, err, core.ErrNotAcquired)
+			want.Equal(t, "wraps a HeldError", errors.As(err, new(*owned.HeldError)), true)
+			want.Equal(t, "message", fmt.Sprint(err), `redlatch: mutex "m": `+tt.message)
+			want.Equal(t, "attempts", nodes[0].Count("acquire"), tt.attempts)
+		})
+	}
+}
+
+func TestGetReturnsTheHolderOfAMajority(t *testing.T) {
+	for name, tt := range map[string]struct {
+		reads   []fake.Handler
+		message string // of the error, if there is one
+	}{
+		"majority":                 {reads: []fake.Handler{heldByAlice, heldByBob, heldByAlice}},
+		"possible majority":        {reads: []fake.Handler{heldByAlice, free, fake.Loading}},
+		"record on one node":       {reads: []fake.Handler{heldByAlice, uncommitted, free}},
+		"expiries differ":          {reads: []fake.Handler{aliceHolds(10, 0), aliceHolds(5000, 0), heldByAlice}},
+		"minority":                 {[]fake.Handler{heldByAlice, free, free}, "not locked"},
+		"the failed node can tell": {[]fake.Handler{heldByAlice, heldByBob, fake.Loading}, "node 2: LOADING"},
+		"malformed":                {[]fake.Handler{fake.OK}, "unexpected reply"},
+	} {
+		fake.Subtest(t, name, func(t *testing.T) {
+			lock, _ := newLock(t, tt.reads...)
+			record, err := lock.Get(t.Context())
+			if tt.message != "" {
+				want.ErrorContains(t, err, tt.message)
+				return
+			}
+			want.NoError(t, err)
+			wantRecord(t, record, alicesRecord)
+		})
+	}
+}
+
+func TestOnlyTheOwnerCanRenewAndRelease(t *testing.T) {
+	for name, tt := range map[string]struct {
+		read fake.Handler
+		err  error
+	}{
+		"free":          {free, owned.ErrNotLocked},
+		"another owner": {heldByBob, core.ErrNotAcquired},
+		"mutex":         {heldAsMutex, core.ErrNotAcquired},
+	} {
+		fake.Subtest(t, name, func(t *testing.T) {
+			lock, nodes := newLock(t, tt.read)
+			_, err := lock.Renew(t.Context(), "alice", time.Second)
+			want.ErrorIs(t, err, tt.err)
+			want.ErrorIs(t, lock.Release(t.Context(), "alice"), tt.err)
+			want.Equal(t, "writes", nodes[0].Count("renew")+nodes[0].Count("remove")+nodes[0].Count("acquire"), 0)
+		})
+	}
+}
+
+func TestRenewSendsEachNodeTheVersionThatItReported(t *testing.T) {
+	fake.Run(t, func(t *testing.T) {
+		lock, nodes := newLock(t, aliceHolds(1000, 4), free, aliceHolds(1000, 6))
+		nodes[0].On("renew", fake.After(10*ms, fake.OK), fake.Refuse)
+		nodes[1].On("renew", fake.Refuse)
+
+		record, err := lock.Renew(t.Context(), "alice", time.Minute)
+		want.NoError(t, err)
+		want.Equal(t, "ValidUntil", record.ValidUntil.UTC(), at(59398*ms))
+		for i, version := range []string{"4", "", "6"} {
+			want.Equal(t, "arguments", nodes[i].Last("renew").Args, []string{ownedID, "60000", "65000", version})
+		}
+
+		_, err = lock.Renew(t.Context(), "alice", time.Minute)
+		want.ErrorIs(t, err, owned.ErrNotLocked)
+	})
+}
+
+func TestReleaseNamesTheIDRatherThanTheOwner(t *testing.T) {
+	fake.Run(t, func(t *testing.T) {
+		lock, nodes := newLock(t, heldByAlice)
+		nodes[0].On("remove", fake.Loading, fake.OK)
+		want.ErrorContains(t, lock.Release(t.Context(), "alice"), "LOADING")
+		want.NoError(t, lock.Release(t.Context(), "alice"))
+		want.Equal(t, "arguments", nodes[0].Last("remove").Args, []string{ownedID, "5000"})
+	})
+}
+
+func TestForceReleaseSparesAnOrdinaryMutex(t *testing.T) {
+	fake.Run(t, func(t *testing.T) {
+		lock, nodes := newLock(t, heldAsMutex)
+		_, err := lock.ForceRelease(t.Context())
+		want.ErrorIs(t, err, core.ErrNotAcquired)
+
+		nodes[0].On("read", heldByAlice)
+		record, err := lock.ForceRelease(t.Context())
+		want.NoError(t, err)
+		wantRecord(t, record, alicesRecord)
+		want.Equal(t, "removals", nodes[0].Count("remove"), 1)
+	})
+}

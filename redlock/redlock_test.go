@@ -1,0 +1,56 @@
+//go:build go1.25
+
+package redlock_test
+
+import (
+	"context"
+	"testing"
+	"time"
+
+	"github.com/redlatch/redlatch/core"
+	"github.com/redlatch/redlatch/internal/fake"
+	"github.com/redlatch/redlatch/internal/ids"
+	"github.com/redlatch/redlatch/internal/want"
+	"github.com/redlatch/redlatch/redlock"
+)
+
+func TestWhatEachMethodSends(t *testing.T) {
+	fake.Run(t, func(t *testing.T) {
+		node := fake.NewNode()
+		client := fake.NewClient(t, &core.Options{KeyPrefix: "app:"}, node)
+		m, err := redlock.NewMutex(client, "m").With(core.LockOptions{TTL: time.Second})
+		want.NoError(t, err)
+		rw, err := redlock.NewRWMutex(client, "m").With(core.LockOptions{TTL: time.Second})
+		want.NoError(t, err)
+		want.Equal(t, "names", m.Name()+" "+rw.Name(), "m m")
+
+		mutexKeys := []string{"app:m", "{app:m}:state", "{app:m}:queue", "{app:m}:waiters"}
+		rwKeys := []string{"{app:m}:rw", "{app:m}:rw:state", "{app:m}:rw:queue", "{app:m}:rw:waiters"}
+		for name, tt := range map[string]struct {
+			lock                   func(context.Context) (*core.Lease, error)
+			keys                   []string
+			mode, modeInID, tokens string
+			waits                  bool
+		}{
+			"Mutex.Lock":       {m.Lock, mutexKeys, "write", "", "1", true},
+			"Mutex.TryLock":    {m.TryLock, mutexKeys, "write", "", "1", false},
+			"RWMutex.Lock":     {rw.Lock, rwKeys, "write", "write", "1", true},
+			"RWMutex.TryLock":  {rw.TryLock, rwKeys, "write", "write", "1", false},
+			"RWMutex.RLock":    {rw.RLock, rwKeys, "read", "read", "0", true},
+			"RWMutex.TryRLock": {rw.TryRLock, rwKeys, "read", "read", "0", false},
+			"RWMutex.RLocker":  {rw.RLocker().Lock, rwKeys, "read", "read", "0", true},
+		} {
+			want.Equal(t, name+": Slot", fake.Go(t.Context(), tt.lock).Lease(t).Slot(), -1)
+
+			call := node.Last("acquire")
+			id, _ := ids.Parse(call.ID())
+			want.Equal(t, name+": keys", call.Keys, tt.keys)
+			want.Equal(t, name+": arguments", call.Args[1:5], []string{tt.mode, "1000", "6000", tt.tokens})
+			want.Equal(t, name+": mode in the ID", id.Mode, tt.modeInID)
+			want.Equal(t, name+": has a queue entry", call.Arg(6) != "", tt.waits)
+		}
+
+		_, err = rw.With(core.LockOptions{TTL: -1})
+		want.ErrorIs(t, err, core.ErrInvalid)
+	})
+}
