@@ -1,0 +1,17 @@
+package core_test
+
+import (
+	"context"
+	"database/sql"
+
+	"github.com/redlatch/redlatch"
+)
+
+// The examples take these for granted, because this module has no Redis client. They are in a file of their own,
+// so that pkg.go.dev does not offer to run the examples that use them.
+var (
+	locks *redlatch.Provider
+	db    *sql.DB
+
+	writeReport func(context.Context) error
+)

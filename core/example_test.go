@@ -1,0 +1,138 @@
+package core_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log"
+	"time"
+
+	"github.com/redlatch/redlatch"
+	"github.com/redlatch/redlatch/core"
+)
+
+// Bind derives a context that ends with the caller's context or with the lease, whichever comes first.
+func ExampleLease() {
+	ctx := context.Background()
+	lease, err := locks.Mutex("report").Lock(ctx)
+	if err != nil {
+		log.Fatal(err)
+	}
+
+	err = writeReport(lease.Bind(ctx))
+	if err := errors.Join(err, lease.Release(ctx)); err != nil {
+		log.Print(err)
+	}
+}
+
+// The database rejects the write of a holder that has been paused until after its lease ended.
+func ExampleLease_Token() {
+	ctx := context.Background()
+	lease, err := locks.Mutex("report").Lock(ctx)
+	if err != nil {
+		log.Fatal(err)
+	}
+
+	err = lease.Run(ctx, func(ctx context.Context) error {
+		result, err := db.ExecContext(ctx,
+			"UPDATE reports SET body = $1, token = $2 WHERE name = 'daily' AND token <= $2",
+			"all is well", lease.Token())
+		if err != nil {
+			return err
+		}
+
+		// A rejected write is not an error in SQL. It only matches no row.
+		rows, err := result.RowsAffected()
+		if err == nil && rows == 0 {
+			return errors.New("a later holder has already written the report")
+		}
+		return err
+	})
+	if err != nil {
+		log.Print(err)
+	}
+}
+
+// A lock with a fixed TTL is extended only on request, so a holder that stops making progress loses it.
+func ExampleLease_Extend() {
+	mutex, err := locks.Mutex("reports").With(core.LockOptions{TTL: time.Minute})
+	if err != nil {
+		log.Fatal(err)
+	}
+
+	err = redlatch.Do(context.Background(), mutex, func(ctx context.Context) error {
+		lease, _ := core.FromContext(ctx)
+		for range 12 {
+			if err := writeReport(ctx); err != nil {
+				return err
+			}
+			if err := lease.Extend(ctx, time.Minute); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+	if err != nil {
+		log.Print(err)
+	}
+}
+
+// Only a report that succeeds keeps the other replicas from trying for the rest of the hour.
+func ExampleLease_HoldAtLeast() {
+	ctx := context.Background()
+	lease, err := locks.Mutex("report").TryLock(ctx)
+	if err != nil {
+		log.Print(err)
+		return
+	}
+
+	err = lease.Run(ctx, func(ctx context.Context) error {
+		if err := writeReport(ctx); err != nil {
+			return err
+		}
+		return lease.HoldAtLeast(ctx, time.Hour)
+	})
+	if err != nil {
+		log.Print(err)
+	}
+}
+
+// A long-running holder stops between two reports when an operator asks for the lock.
+func ExampleLease_ReleaseRequested() {
+	err := redlatch.Do(context.Background(), locks.Mutex("reporter"), func(ctx context.Context) error {
+		lease, _ := core.FromContext(ctx)
+		for {
+			select {
+			case <-lease.ReleaseRequested():
+				return nil
+			case <-ctx.Done():
+				return context.Cause(ctx)
+			case <-time.After(time.Minute):
+			}
+			if err := writeReport(ctx); err != nil {
+				return err
+			}
+		}
+	})
+	if err != nil {
+		log.Print(err)
+	}
+}
+
+// A test can hand a lease to the code that it tests, and lose it at any time.
+func ExampleNewLease() {
+	ctx := context.Background()
+	lease, end := core.NewLease(ctx, core.LeaseConfig{Token: 7})
+
+	err := lease.Run(ctx, func(ctx context.Context) error {
+		fmt.Println("working with token", lease.Token())
+		end(core.ErrLost)
+		fmt.Println("context:", ctx.Err())
+		return nil
+	})
+	fmt.Println("result:", err)
+	// Output:
+	// working with token 7
+	// context: context canceled
+	// result: lease lost
+}
