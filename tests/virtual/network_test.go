@@ -36,6 +36,10 @@ type conn struct {
 	node    *node
 	latency atomic.Int64 // in nanoseconds; added to the simulated delay in each direction
 
+	// These may be set before the process first subscribes.
+	subscribeDelay, messageDelay time.Duration
+	onMessage                    func()
+
 	mu       sync.Mutex
 	sent     []sentCall
 	batches  int
@@ -164,16 +168,21 @@ func (c *conn) transmit(calls []sentCall) ([]any, error) {
 }
 
 func (c *conn) Subscribe(ctx context.Context, channel string, ready func(), deliver func(string)) error {
-	delay := func(f func()) {
-		time.AfterFunc(time.Duration(c.latency.Load()), func() {
+	after := func(delay time.Duration, f func()) {
+		time.AfterFunc(delay+time.Duration(c.latency.Load()), func() {
 			if ctx.Err() == nil {
 				f()
 			}
 		})
 	}
-	return c.link.Subscribe(ctx, channel,
-		func() { delay(ready) },
-		func(message string) { delay(func() { deliver(message) }) })
+
+	time.Sleep(c.subscribeDelay)
+	return c.link.Subscribe(ctx, channel, func() { after(0, ready) }, func(message string) {
+		if c.onMessage != nil {
+			c.onMessage()
+		}
+		after(c.messageDelay, func() { deliver(message) })
+	})
 }
 
 func (c *conn) checkCallsAreUnmodified() {
@@ -457,3 +466,14 @@ func (c *redisCluster) Pipeline(ctx context.Context, calls []core.Call) ([]any, 
 }
 
 func (c *redisCluster) Refresh() { c.refreshes.Add(1) }
+
+// nodeFailures are the ways in which a node stops working for good, for all processes that exist.
+var nodeFailures = map[string]func(*node){
+	"crashed": func(n *node) { n.crash(sim.KeepAll) },
+	"hung":    (*node).Pause,
+	"unreachable": func(n *node) {
+		for _, p := range n.w.processes {
+			p.conns[n.Index].link.Cut(true)
+		}
+	},
+}

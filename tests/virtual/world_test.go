@@ -33,6 +33,7 @@ const (
 
 const (
 	ms          = time.Millisecond
+	atOnce      = time.Microsecond       // less than any round trip
 	roundTrip   = 2 * ms                 // the longest that the simulated network takes
 	promptly    = 10 * ms                // a few round trips
 	claimWindow = tuning.SchedulingGrace // how long a lock stays reserved for a nearby waiter, at least

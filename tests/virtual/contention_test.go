@@ -1,0 +1,519 @@
+package virtual_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/redlatch/redlatch"
+	"github.com/redlatch/redlatch/admin"
+	"github.com/redlatch/redlatch/core"
+	"github.com/redlatch/redlatch/election"
+	"github.com/redlatch/redlatch/internal/tuning"
+	"github.com/redlatch/redlatch/tests/sim"
+)
+
+func (w *world) newProcesses(n int) []*process {
+	processes := make([]*process, n)
+	for i := range processes {
+		processes[i] = w.newProcess()
+	}
+	return processes
+}
+
+func mutexesOf(processes []*process) (lockers []redlatch.Locker) {
+	for _, p := range processes {
+		lockers = append(lockers, p.mutex())
+	}
+	return lockers
+}
+
+func TestContendingProcessesAreServedEvenly(t *testing.T) {
+	const processes, duration, hold = 6, time.Second, 10 * ms
+	healthy := func(*world, int, *process) {}
+
+	for _, tt := range []struct {
+		name  string
+		nodes int
+		setUp func(w *world, i int, p *process)
+		trip  time.Duration // to the slowest node of a majority
+	}{
+		{"one node", 1, healthy, roundTrip},
+		{"two nodes", 2, healthy, roundTrip},
+		{"three nodes", 3, healthy, roundTrip},
+		{"five nodes", 5, healthy, roundTrip},
+		{"one of three hung", 3, func(w *world, _ int, _ *process) { w.nodes[0].Pause() }, roundTrip},
+		{"a stale key", 3, func(w *world, _ int, _ *process) { w.nodes[0].plantHolder(mutex, expiry) }, roundTrip},
+		{"one process cut off from a node", 3, func(_ *world, i int, p *process) { p.conns[0].link.Cut(i == 0) }, roundTrip},
+		{"each process near another node", 3, func(_ *world, i int, p *process) {
+			p.setRoundTrip(5 * ms)
+			p.conns[i%3].setRoundTrip(0)
+		}, roundTrip + 5*ms},
+	} {
+		runNamed(t, tt.name, tt.nodes, func(w *world) {
+			all := w.newProcesses(processes)
+			for i, p := range all {
+				tt.setUp(w, i, p)
+			}
+			w.contend(duration/2, hold, mutexesOf(all)...) // the processes subscribe, and learn which nodes are slow
+
+			turn := hold + 3*tt.trip // a release, a notification and a claim take at most that long
+			result := w.contend(duration, hold, mutexesOf(all)...)
+			w.wantEven(result)
+			wantBetween(w, "grants", result.total, int(duration/turn), int(duration/hold))
+			wantBetween(w, "the longest wait", result.longestWait, hold, 2*processes*turn)
+		})
+	}
+}
+
+func TestProcessesMayListTheNodesInAnyOrder(t *testing.T) {
+	run(t, 3, func(w *world) {
+		var all []*process
+		for i := range 3 {
+			rotated := func(conns []*conn) []core.Scripter { return fullAdapter(slices.Concat(conns[i:], conns[:i])) }
+			all = append(all, w.newProcessOn(rotated, redlatch.Options{}))
+		}
+		w.wantEven(w.contend(time.Second, promptly, mutexesOf(all)...))
+	})
+}
+
+// Only the next waiter is woken, so the cost is one call each to join the queue, to claim the lock and to release it.
+func TestCostOfAHandOverDoesNotGrowWithTheQueue(t *testing.T) {
+	for _, tt := range []struct{ nodes, processes int }{{1, 4}, {1, 40}, {3, 20}} {
+		runNamed(t, fmt.Sprintf("%+v", tt), tt.nodes, func(w *world) {
+			lockers := mutexesOf(w.newProcesses(tt.processes))
+			w.contend(50*ms, ms, lockers...)
+
+			before := w.calls(anyScript)
+			result := w.contend(time.Duration(tt.processes)*30*ms, ms, lockers...)
+			perGrant := float64(w.calls(anyScript)-before) / float64(result.total*tt.nodes)
+			wantBetween(w, "calls per grant and node", perGrant, 2.9, 4)
+			w.wantEven(result)
+		})
+	}
+}
+
+func TestUncontendedLockTakesOneRoundTripEachWay(t *testing.T) {
+	runKinds(t, allKinds, func(w *world, k kind) {
+		p := w.newProcess()
+		w.wantFree(k.lock(p))
+		before := p.calls(anyScript)
+		w.release(w.lock(k.lock(p)))
+		w.wantFree(k.lock(p))
+		wantEqual(w, "calls per node", p.calls(anyScript)-before, 4*len(w.nodes))
+
+		p.conns[0].setRoundTrip(time.Second)
+		if len(w.nodes) > 1 {
+			took := timed(func() { w.wantFree(k.lock(p)) })
+			wantBetween(w, "the time beside a slow node", took, 0, 3*promptly)
+		}
+	}, 1, 3, 5)
+}
+
+// Each process is nearest to a different node, so they tend to split the nodes between them.
+func TestOneOfSeveralSimultaneousTryLocksWins(t *testing.T) {
+	const rounds = 60
+	run(t, 3, func(w *world) {
+		processes := w.newProcesses(6)
+		for i, p := range processes {
+			p.setRoundTrip(4 * ms)
+			p.conns[i%3].setRoundTrip(0)
+		}
+
+		var winners atomic.Int64
+		for range rounds {
+			concurrently(len(processes), func(i int) {
+				lease, err := w.refereed(processes[i].mutex()).TryLock(w.ctx)
+				if err != nil {
+					w.wantError(err, redlatch.ErrNotAcquired)
+					return
+				}
+				winners.Add(1)
+				time.Sleep(time.Second)
+				w.release(lease)
+			})
+			time.Sleep(time.Second)
+		}
+		wantBetween(w, "rounds with a winner", winners.Load(), rounds-3, rounds)
+		if releases := w.calls("release"); releases <= 3*rounds {
+			w.Errorf("there were only %d releases, so no vote was split", releases)
+		}
+	})
+}
+
+// Reporting the dead node instead would raise an alarm for every job that is rightly skipped.
+func TestContentionBesideAFailedNodeIsReportedAsContention(t *testing.T) {
+	for name, fail := range nodeFailures {
+		runNamed(t, name, 3, func(w *world) {
+			processes := w.newProcesses(4)
+			fail(w.nodes[2])
+
+			var granted, refused atomic.Int64
+			concurrently(len(processes), func(i int) {
+				for range 15 {
+					lease, err := w.refereed(processes[i].mutex()).TryLock(w.ctx)
+					if err != nil {
+						refused.Add(1)
+						w.wantError(err, redlatch.ErrNotAcquired)
+						time.Sleep(promptly)
+						continue
+					}
+					granted.Add(1)
+					time.Sleep(promptly)
+					w.release(lease)
+				}
+			})
+			wantBetween(w, "grants", granted.Load(), 5, 55)
+		})
+	}
+}
+
+func TestGoroutinesOfAProcessShareOneQueueEntry(t *testing.T) {
+	runKinds(t, fencedKinds, func(w *world, k kind) {
+		lease, p := w.lock(k.lock(w.newProcess())), w.newProcessWith(rarelyPolls)
+		var queue []*waiter
+		for range 10 {
+			queue = append(queue, w.wait(k.lock(p)))
+		}
+		wantEqual(w, "queue entries", len(w.nodes[0].queue(k)), 1)
+		wantBetween(w, "calls per node", p.calls("acquire")/len(w.nodes), 1, 1+len(w.nodes))
+
+		w.release(lease)
+		w.wantServedInOrder(queue, promptly)
+	}, 1, 3)
+}
+
+func TestCallerThatGivesUpDoesNotCostItsProcessTheTurn(t *testing.T) {
+	runAllKinds(t, func(w *world, k kind) {
+		lease, p := w.lock(k.lock(w.newProcess())), w.newProcess()
+		departing := w.wait(k.rival(p))
+		other := w.wait(k.rival(w.newProcess()))
+		remaining := w.wait(k.rival(p))
+
+		departing.cancel()
+		w.wantError(departing.result(atOnce), context.Canceled, redlatch.ErrNotAcquired)
+		w.release(lease)
+		w.wantServedInOrder([]*waiter{remaining, other}, promptly)
+	})
+}
+
+func TestHotLockIsSharedWithOtherProcesses(t *testing.T) {
+	runKinds(t, fencedKinds, func(w *world, k kind) {
+		busy := w.newProcess()
+		lockers := append(slices.Repeat([]redlatch.Locker{k.lock(busy)}, 20), k.lock(w.newProcess()))
+		time.AfterFunc(time.Second, func() { w.stepClocks(-time.Second) })
+
+		result := w.contend(2*time.Second, ms, lockers...)
+		wantBetween(w, "grants", result.total, 1500, 2000)
+		wantBetween(w, "grants to the other process", result.grants[20], 25, 45)
+		wantBetween(w, "releases per node", busy.calls("release")/len(w.nodes), 25, 100)
+	}, 1, 3)
+}
+
+func TestLockIsPassedOnOnlyWithTokensThatTheNodesHaveStored(t *testing.T) {
+	runOn1And3(t, func(w *world) {
+		p := w.newProcess()
+		result := w.contend(100*ms, 10*time.Microsecond, slices.Repeat([]redlatch.Locker{storedToken{p.mutex(), w}}, 5)...)
+		wantBetween(w, "grants", result.total, 5*tuning.MaxCohortSize, 10_000)
+	})
+}
+
+// storedToken checks that a majority of the nodes has stored each token of a mutex by the time Lock returns.
+type storedToken struct {
+	redlatch.Locker
+	w *world
+}
+
+func (s storedToken) Unwrap() redlatch.Locker { return s.Locker }
+
+func (s storedToken) Lock(ctx context.Context) (*redlatch.Lease, error) {
+	lease, err := s.Locker.Lock(ctx)
+	if err == nil {
+		s.w.wantTokenOnMajority(mutex, lease.Token())
+	}
+	return lease, err
+}
+
+func TestLockIsPassedOnOnlyWithMinValidity(t *testing.T) {
+	run(t, 1, func(w *world) {
+		p := w.newProcessWith(redlatch.Options{Expiry: 200 * ms, MinValidity: 170 * ms})
+		concurrently(20, func(int) {
+			lease, err := w.refereed(p.mutex()).Lock(w.ctx)
+			if w.wantError(err); err == nil {
+				wantBetween(w, "validity", time.Until(lease.ValidUntil()), 170*ms, 200*ms)
+				time.Sleep(promptly)
+				w.wantError(lease.Release(w.ctx))
+			}
+		})
+		wantBetween(w, "releases on the node for 20 leases", p.calls("release"), 5, 10)
+	})
+}
+
+// holdWithWaiter returns a lease that would pass to the waiter without a round trip if it were released right away.
+func (w *world) holdWithWaiter(first, second redlatch.Locker) (*redlatch.Lease, *waiter) {
+	w.Helper()
+	blocker := w.lock(w.newProcess().mutex())
+	holder, next := w.wait(first), w.wait(second)
+	w.wantError(blocker.Release(w.ctx))
+	return holder.granted(promptly), next
+}
+
+func TestLostLockIsNotPassedOn(t *testing.T) {
+	runOn1And3(t, func(w *world) {
+		p := w.newProcess()
+		lease, next := w.holdWithWaiter(p.mutex(), p.mutex())
+		time.Sleep(promptly)
+		w.eachNode(func(n *node) { n.plantHolder(mutex, time.Second) })
+
+		w.wantError(lease.Confirm(w.ctx), redlatch.ErrLost)
+		w.wantError(lease.Release(w.ctx), redlatch.ErrLost)
+		time.Sleep(time.Second / 2)
+		w.wantWaiting(next)
+		w.release(next.granted(time.Second))
+	})
+}
+
+func TestEarlierLeaseCannotAffectTheOneItWasPassedTo(t *testing.T) {
+	run(t, 1, func(w *world) {
+		p := w.newProcess()
+		first, next := w.holdWithWaiter(redlatch.HoldAtMost(p.mutex(), time.Second), p.mutex())
+		w.release(first)
+		second := next.granted(atOnce)
+		wantEqual(w, "the second token", second.Token(), first.Token()+1)
+
+		w.release(first)
+		w.check(first.HoldAtMost(ms))
+		w.wantError(first.HoldAtLeast(w.ctx, time.Minute), redlatch.ErrReleased)
+		time.Sleep(2 * expiry)
+		wantBetween(w, "the first lease's validity", time.Until(first.ValidUntil()), -time.Hour, -expiry)
+		w.release(second)
+		w.wantFree(p.mutex())
+	})
+}
+
+// streamCallers starts n calls of Do, one after each gap, that give up after limit. It returns their errors.
+func (w *world) streamCallers(n int, gap, limit time.Duration, l redlatch.Locker) []error {
+	errs := make([]error, n)
+	var wg sync.WaitGroup
+	for i := range errs {
+		wg.Go(func() {
+			errs[i] = redlatch.Do(w.withTimeout(limit), w.refereed(l), func(context.Context) error { return nil })
+		})
+		time.Sleep(gap)
+	}
+	wg.Wait()
+	return errs
+}
+
+func TestCallersThatTimeOutTogetherBlameTheHolder(t *testing.T) {
+	runAllKinds(t, func(w *world, k kind) {
+		w.lock(k.rival(w.newProcess()))
+		for _, err := range w.streamCallers(30, 10*time.Microsecond, 500*ms, k.lock(w.newProcess())) {
+			w.wantError(err, redlatch.ErrNotRun, redlatch.ErrNotAcquired, context.DeadlineExceeded)
+		}
+	})
+}
+
+func TestCallersThatTimeOutTogetherBlameSilentNodes(t *testing.T) {
+	runOn1And3(t, func(w *world) {
+		p := w.newProcess()
+		w.wantFree(p.mutex())
+		w.eachNode((*node).Pause)
+		for _, err := range w.streamCallers(100, promptly, 500*ms, p.mutex()) {
+			w.wantError(err, redlatch.ErrNotRun, errNode, redlatch.ErrTimeout, context.DeadlineExceeded)
+		}
+	})
+}
+
+// Once callers start to time out, the one at the front always has less than a round trip left.
+func TestStreamOfCallersThatTimeOutIsServed(t *testing.T) {
+	runKinds(t, []kind{mutex, permit}, func(w *world, k kind) {
+		const perSecond = 100
+		p, lease := w.newProcess(), w.lock(k.lock(w.newProcess()))
+		p.setRoundTrip(20 * ms)
+
+		var rivals sync.WaitGroup
+		rivals.Go(func() {
+			time.Sleep(time.Second)
+			w.release(lease)
+			w.contend(2*time.Second, 50*ms, k.lock(w.newProcess()), k.lock(w.newProcess()))
+		})
+		errs := w.streamCallers(3*perSecond, time.Second/perSecond, 500*ms, k.lock(p))
+		rivals.Wait()
+
+		w.wantError(errs[0], redlatch.ErrNotRun, redlatch.ErrNotAcquired, context.DeadlineExceeded)
+		for halfSecond := range slices.Chunk(errs[perSecond:], perSecond/2) {
+			if !slices.Contains(halfSecond, nil) {
+				w.Errorf("no caller got the lock for half a second; the first got %v", halfSecond[0])
+			}
+		}
+	}, 1, 3)
+}
+
+// grantsWithTimeouts has each Locker acquired in a loop by callers that give up after limit, and counts the grants.
+func (w *world) grantsWithTimeouts(duration, hold, limit time.Duration, lockers []redlatch.Locker) int {
+	var grants atomic.Int64
+	end := time.Now().Add(duration)
+	concurrently(len(lockers), func(i int) {
+		random := rand.New(rand.NewPCG(*seed, uint64(i)))
+		for time.Now().Before(end) {
+			lease, err := w.refereed(redlatch.Within(lockers[i], limit)).Lock(w.ctx)
+			if err != nil {
+				time.Sleep(time.Duration(random.Int64N(int64(limit))))
+				continue
+			}
+			grants.Add(1)
+			time.Sleep(hold)
+			w.wantError(lease.Release(w.ctx))
+		}
+	})
+	return int(grants.Load())
+}
+
+func TestCallersWithVeryShortTimeoutsAreServed(t *testing.T) {
+	runOn1And3(t, func(w *world) {
+		processes := w.newProcesses(3)
+		for _, p := range processes {
+			p.setRoundTrip(20 * ms)
+		}
+		grants := w.grantsWithTimeouts(3*time.Second, ms, 50*ms, slices.Repeat(mutexesOf(processes), 10))
+		wantBetween(w, "grants", grants, 100, 3000)
+	})
+}
+
+// The lock is overloaded, so the first waiter is always about to leave.
+func TestOverloadedLockKeepsServingProcessesWithEqualTimeouts(t *testing.T) {
+	run(t, 1, func(w *world) {
+		processes := w.newProcesses(60)
+		for _, p := range processes {
+			p.setRoundTrip(20 * ms)
+		}
+		grants := w.grantsWithTimeouts(5*time.Second, 20*ms, time.Second, mutexesOf(processes))
+		wantBetween(w, "grants", grants, 30, 250)
+	})
+}
+
+// The referee and the check of tokens do the judging. Package sim does the same at length.
+func TestLocksStayExclusiveUnderRandomFaults(t *testing.T) {
+	skipIfShort(t)
+	for _, nodes := range []int{1, 3, 5} {
+		runNamed(t, fmt.Sprint(nodes, " nodes"), nodes, func(w *world) {
+			const rate = 0.01
+			w.cluster.SetFaults(&sim.Faults{
+				RequestLost: rate, ReplyLost: rate, ResetBefore: rate, ResetAfter: rate, Delayed: rate, Resent: rate,
+				LateOriginal: rate, ErrorReply: rate, MessageLost: rate, MessageRepeated: rate, MaxDelay: 400 * ms,
+			})
+			ctx := w.withTimeout(30 * time.Second)
+
+			var lockers []redlatch.Locker
+			var processes []*process
+			for range 3 {
+				p := w.newProcessWith(redlatch.Options{Expiry: 2 * time.Second})
+				processes = append(processes, p)
+				s, err := p.Semaphore("permits", 2)
+				w.check(err)
+				lockers = append(lockers, p.mutex(), redlatch.Within(p.mutex(), 0), p.reader(), p.writer(), s.Locker())
+			}
+
+			var wg sync.WaitGroup
+			var tokens tokenChecker
+			for i, l := range lockers {
+				wg.Go(func() { w.lockAtRandom(ctx, l, rand.New(rand.NewPCG(*seed, uint64(i))), &tokens) })
+			}
+			for i := 0; ctx.Err() == nil; i++ {
+				n, link := w.nodes[i%nodes], processes[i%3].conns[i%nodes].link
+				[]func(){n.Pause, func() { n.crash(sim.KeepAll) }, func() { link.Cut(true) }, func() {}}[i%4]()
+				time.Sleep(time.Duration(i%5) * 600 * ms)
+				w.cluster.Heal()
+				time.Sleep(2 * time.Second)
+			}
+			wg.Wait()
+			wantBetween(w, "grants of exclusive locks", tokens.grants, 30, 10_000)
+		})
+	}
+}
+
+func (w *world) lockAtRandom(ctx context.Context, l redlatch.Locker, random *rand.Rand, tokens *tokenChecker) {
+	// Most of these durations are short, and a few are long.
+	upTo := func(limit time.Duration) time.Duration {
+		return time.Duration(1+random.Int64N(int64(limit))) >> random.IntN(8)
+	}
+	for ; ctx.Err() == nil; time.Sleep(upTo(2 * time.Second)) {
+		lease, err := w.refereed(redlatch.Within(l, upTo(10*time.Second))).Lock(ctx)
+		if err == nil {
+			tokens.check(w, l, lease)
+			time.Sleep(upTo(time.Second))
+			_ = lease.Release(w.ctx)
+		}
+	}
+}
+
+// A tokenChecker checks that the tokens of each exclusive lock rise.
+type tokenChecker struct {
+	mu     sync.Mutex
+	last   map[string]int64 // by the lock's type
+	grants int
+}
+
+func (c *tokenChecker) check(w *world, l redlatch.Locker, lease *redlatch.Lease) {
+	spec := core.Innermost(l).(*core.Resource).Spec()
+	if spec.Weight != spec.Capacity {
+		return
+	}
+
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.last == nil {
+		c.last = map[string]int64{}
+	}
+	if lease.Token() <= c.last[spec.Type] {
+		w.Errorf("%s: token %d follows %d", spec.Type, lease.Token(), c.last[spec.Type])
+	}
+	c.last[spec.Type] = lease.Token()
+	c.grants++
+}
+
+func TestElectionHasOneLeaderAtATime(t *testing.T) {
+	runOn1And3(t, func(w *world) {
+		type term struct {
+			leader *process
+			lease  *redlatch.Lease
+		}
+		terms := make(chan term, 10)
+		stand := func(p *process) {
+			err := election.Run(w.ctx, w.refereed(p.mutex()), func(ctx context.Context) error {
+				lease, _ := redlatch.FromContext(ctx)
+				terms <- term{p, lease}
+				<-ctx.Done()
+				return nil
+			})
+			if err != nil && !errors.Is(err, redlatch.ErrClosed) {
+				w.Errorf("election.Run: %v", err)
+			}
+		}
+		for range 3 { // each process stands twice, but two terms must never share an acquisition
+			p := w.newProcessWith(rarelyPolls)
+			go stand(p)
+			go stand(p)
+		}
+
+		observer := w.newProcess()
+		for range 3 {
+			var current term
+			wantBetween(w, "time without a leader", timed(func() { current = <-terms }), 0, expiry+claimWindow)
+			time.Sleep(expiry + time.Second)
+			wantEqual(w, "further leaders", len(terms), 0)
+
+			state, err := admin.Inspect(w.ctx, observer.mutex())
+			w.check(err)
+			wantEqual(w, "the term's token on the nodes", state.Holders[0].Token, current.lease.Token())
+			current.leader.kill()
+		}
+	})
+}

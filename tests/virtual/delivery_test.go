@@ -1,0 +1,339 @@
+package virtual_test
+
+// These tests lose, repeat and delay calls.
+
+import (
+	"context"
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/redlatch/redlatch"
+	"github.com/redlatch/redlatch/internal/tuning"
+)
+
+// Each kind of call runs twice, because the client retries or because the library does after losing the reply.
+func TestEveryCallMayRunTwice(t *testing.T) {
+	for name, repeat := range map[string]struct {
+		times int
+		fault fault
+	}{
+		"client retries":    {always, runTwice},
+		"connection breaks": {once, breakAfterRunning},
+		"reply is lost":     {once, dropReply},
+	} {
+		t.Run(name, func(t *testing.T) {
+			runAllKinds(t, func(w *world, k kind) {
+				p, other := w.newProcess(), w.newProcess()
+				w.wantFree(k.lock(p))
+				p.inject("acquire", repeat.times, repeat.fault)
+				p.inject("extend", repeat.times, repeat.fault)
+
+				lease := w.tryLock(k.lock(p))
+				time.Sleep(2 * expiry)
+				w.wantBusy(k.rival(other))
+				w.release(lease)
+				w.wantFree(k.rival(other))
+			})
+		})
+	}
+}
+
+func TestOwnRetryOfAReleaseIsNotALoss(t *testing.T) {
+	for name, lose := range map[string]fault{
+		"connection breaks": breakAfterRunning,
+		"reply is lost":     dropReply,
+		"reply is late":     delayReply(time.Second),
+	} {
+		t.Run(name, func(t *testing.T) {
+			runAllKinds(t, func(w *world, k kind) {
+				p := w.newProcess()
+				lease := w.lock(k.lock(p))
+				next := w.wait(k.rival(w.newProcess()))
+
+				p.inject("release", once, lose)
+				w.release(lease)
+				wantEqual(w, "releases", p.calls("release"), 2*len(w.nodes))
+				w.release(next.granted(atOnce))
+			})
+		})
+	}
+}
+
+func TestReleaseReportsALockThatWasMissing(t *testing.T) {
+	runAllKinds(t, func(w *world, k kind) {
+		w.allowsOverlap = true
+		lease := w.lock(k.lock(w.newProcess()))
+		for _, n := range w.nodes[len(w.nodes)/2:] {
+			n.restartEmpty()
+		}
+		second := w.lock(k.rival(w.newProcess()))
+
+		w.wantError(lease.Release(w.ctx), redlatch.ErrLost)
+		w.wantError(lease.Release(w.ctx), redlatch.ErrLost)
+		w.release(second)
+	})
+}
+
+func TestReleaseIgnoresAMinorityThatLacksTheLock(t *testing.T) {
+	runKinds(t, quorumKinds, func(w *world, k kind) {
+		lease := w.lock(k.lock(w.newProcess()))
+		w.nodes[0].restartEmpty()
+		w.nodes[1].Pause()
+		w.release(lease)
+	}, 3)
+}
+
+func TestLateCallsDoNotAffectTheNextHolder(t *testing.T) {
+	runAllKinds(t, func(w *world, k kind) {
+		former := w.newProcess()
+		lease := w.lock(w.withTTL(k.lock(former), time.Second))
+		w.check(lease.Confirm(w.ctx))
+		w.check(lease.Extend(w.ctx, 100*ms))
+		w.check(lease.HoldAtLeast(w.ctx, 50*ms))
+		w.release(lease)
+		time.Sleep(100 * ms)
+
+		lease = w.tryLock(k.rival(w.newProcess()))
+		n := w.nodes[0]
+		holders, ttl := n.holders(k), n.ttl(k.holdersKey)
+		for range 2 {
+			w.replay(former.sentCalls(anyScript))
+		}
+		wantEqual(w, "the holders", fmt.Sprint(n.holders(k)), fmt.Sprint(holders))
+		wantEqual(w, "the TTL", n.ttl(k.holdersKey), ttl)
+		w.release(lease)
+	})
+}
+
+func TestLateExtensionDoesNotResurrectTheLock(t *testing.T) {
+	runAllKinds(t, func(w *world, k kind) {
+		p := w.newProcess()
+		lease := w.lock(w.withTTL(k.lock(p), time.Minute))
+		w.check(lease.Extend(w.ctx, time.Minute))
+		w.release(lease)
+		lease = w.lock(k.lock(p))
+		w.check(lease.Confirm(w.ctx))
+		w.release(lease)
+
+		w.replay(p.sentCalls("extend"))
+		w.replay(p.sentCalls("setttl"))
+		w.wantNoKeys()
+	})
+}
+
+func TestLateCallsNeverShortenTheTTL(t *testing.T) {
+	runAllKinds(t, func(w *world, k kind) {
+		p := w.newProcess()
+		lease := w.lock(k.lock(p))
+		w.check(lease.Confirm(w.ctx))
+		w.check(lease.HoldAtLeast(w.ctx, 100*time.Second))
+		time.Sleep(promptly)
+
+		w.replay(p.conns[0].sentCalls("extend")[:1])
+		w.replay(p.sentCalls("acquire"))
+		p.kill()
+		time.Sleep(99 * time.Second)
+		w.wantBusy(k.rival(w.newProcess()))
+	})
+}
+
+func TestCanceledAttemptLeavesNothingBehind(t *testing.T) {
+	for name, delay := range map[string]fault{"request": delayRequest(50 * ms), "reply": delayReply(50 * ms)} {
+		t.Run("slow "+name, func(t *testing.T) {
+			runAllKinds(t, func(w *world, k kind) {
+				p := w.newProcess()
+				w.wantFree(k.lock(p))
+				p.inject("acquire", always, delay)
+
+				lock := k.lock(p)
+				for _, call := range []func(context.Context) (*redlatch.Lease, error){lock.Lock, lock.TryLock} {
+					start := time.Now()
+					_, err := call(w.withTimeout(promptly))
+					w.wantError(err, context.DeadlineExceeded, errNode, redlatch.ErrTimeout)
+					wantEqual(w, "the time that the call took", time.Since(start), promptly)
+
+					time.Sleep(100 * ms)
+					w.wantNoKeys()
+				}
+			})
+		})
+	}
+}
+
+func TestTryLockIsNotRefusedByItsOwnCanceledAttempt(t *testing.T) {
+	runAllKinds(t, func(w *world, k kind) {
+		p := w.newProcess()
+		w.wantFree(k.lock(p))
+		p.inject("release", always, delayRequest(30*ms))
+
+		lock := k.lock(p)
+		for _, call := range []func(context.Context) (*redlatch.Lease, error){lock.Lock, lock.TryLock} {
+			p.inject("acquire", once, delayReply(50*ms))
+			_, err := call(w.withTimeout(promptly))
+			w.wantError(err, context.DeadlineExceeded, errNode, redlatch.ErrTimeout)
+			w.wantFree(k.rival(p))
+		}
+	})
+}
+
+func TestTryLockIsNotRefusedByItsOwnDepartedWaiter(t *testing.T) {
+	runAllKinds(t, func(w *world, k kind) {
+		lease := w.lock(k.rival(w.newProcess()))
+		p := w.newProcess()
+		departing := w.wait(k.lock(p))
+		p.inject("release", once, delayRequest(50*ms))
+		departing.cancel()
+		w.wantError(departing.result(atOnce), context.Canceled, redlatch.ErrNotAcquired)
+
+		w.release(lease)
+		w.wantFree(k.rival(p))
+	})
+}
+
+// Release returns at a majority. If one of those nodes then fails, TryLock needs the node that was slow.
+func TestTryLockIsNotRefusedByItsOwnSlowRelease(t *testing.T) {
+	run(t, 3, func(w *world) {
+		p := w.newProcess()
+		lease := w.lock(p.mutex())
+		p.conns[2].inject("release", once, delayRequest(50*ms))
+		w.release(lease)
+
+		p.conns[1].inject("acquire", always, failWith(errRefused))
+		w.wantFree(p.mutex())
+		wantEqual(w, "attempts", p.conns[0].calls("acquire"), 2)
+	})
+}
+
+func TestTryLockThatWaitsForItsOwnReleaseCanBeCanceled(t *testing.T) {
+	run(t, 1, func(w *world) {
+		p := w.newProcess()
+		lease := w.lock(p.mutex())
+		p.inject("release", always, delayRequest(time.Second))
+		w.wantError(lease.Release(w.canceled()), context.Canceled)
+
+		_, err := p.mutex().TryLock(w.withTimeout(promptly))
+		w.wantError(err, context.DeadlineExceeded, errNode, redlatch.ErrTimeout)
+		time.Sleep(2 * time.Second)
+		wantEqual(w, "attempts", p.calls("acquire"), 1)
+		w.wantNoKeys()
+	})
+}
+
+func TestReleaseDoesNotOvertakeASlowAcquire(t *testing.T) {
+	runKinds(t, quorumKinds, func(w *world, k kind) {
+		p := w.newProcess()
+		w.wantFree(k.lock(p))
+		p.conns[2].inject("acquire", once, delayRequest(150*ms))
+		w.release(w.lock(k.lock(p)))
+
+		time.Sleep(150 * ms)
+		w.wantNoKeys()
+	}, 3)
+}
+
+// The first copy of an acquire call is overtaken by its retransmission, and arrives when the call is over.
+func TestStrayAcquireIsCleanedUp(t *testing.T) {
+	for _, refused := range []bool{false, true} {
+		t.Run(fmt.Sprint("refused=", refused), func(t *testing.T) {
+			runAllKinds(t, func(w *world, k kind) {
+				p := w.newProcess()
+				w.wantFree(k.lock(p))
+				p.inject("acquire", once, delayRequest(500*ms))
+				if refused {
+					lease := w.lock(k.rival(w.newProcess()))
+					w.wantBusy(k.lock(p))
+					w.release(lease)
+				} else {
+					w.wantFree(k.lock(p))
+				}
+
+				time.Sleep(400 * ms)
+				wantEqual(w, "holders after the stray call", len(w.nodes[0].holders(k)), 1)
+				time.Sleep(tuning.MaxBackoff)
+				w.wantFree(k.rival(w.newProcess()))
+			})
+		})
+	}
+}
+
+func TestAttemptThatTimedOutIsReleasedWhenTheNodesResume(t *testing.T) {
+	runAllKinds(t, func(w *world, k kind) {
+		p := w.newProcess()
+		w.wantFree(k.lock(p))
+		w.eachNode((*node).Pause)
+		w.wantError(w.tryLockError(k.lock(p)), errNode, redlatch.ErrTimeout)
+
+		time.Sleep(time.Second)
+		w.eachNode((*node).Resume)
+		time.Sleep(2 * tuning.MaxBackoff)
+		w.wantFree(k.rival(w.newProcess()))
+	})
+}
+
+func TestFailedReleaseIsRetriedInTheBackground(t *testing.T) {
+	runAllKinds(t, func(w *world, k kind) {
+		p := w.newProcess()
+		lease := w.lock(k.lock(p))
+		next := w.wait(k.rival(w.newProcess()))
+
+		reconnect := p.inject("release", always, failWith(errRefused))
+		w.wantError(lease.Release(w.ctx), errNode)
+		w.wantEnded(lease, redlatch.ErrReleased)
+		time.Sleep(10 * time.Second)
+		w.wantWaiting(next)
+		wantBetween(w, "tries per node in 10 s", p.calls("release")/len(w.nodes), 10, 30)
+
+		reconnect()
+		w.release(next.granted(2 * tuning.MaxBackoff))
+	})
+}
+
+func TestFailedReleaseIsRetriedForAsLongAsTheLockLasts(t *testing.T) {
+	run(t, 1, func(w *world) {
+		p := w.newProcess()
+		lease := w.lock(w.withTTL(p.mutex(), time.Second))
+		w.check(lease.Extend(w.ctx, 100*time.Second))
+		time.AfterFunc(time.Minute, p.inject("release", always, failWith(errRefused)))
+		w.wantError(lease.Release(w.ctx), errNode)
+
+		time.Sleep(time.Minute + 2*tuning.MaxBackoff)
+		w.wantFree(w.newProcess().mutex())
+	})
+}
+
+func TestReleaseWaitsForPausedNodesUntilTimeout(t *testing.T) {
+	runOn1And3(t, func(w *world) {
+		p := w.newProcessWith(redlatch.Options{Expiry: 2 * time.Second})
+		lease := w.lock(p.mutex())
+		w.eachNode((*node).Pause)
+		time.AfterFunc(time.Second, func() { w.eachNode((*node).Resume) })
+		w.release(lease)
+
+		lease = w.lock(p.mutex())
+		w.eachNode((*node).Pause)
+		took := timed(func() { w.wantError(lease.Release(w.ctx), errNode, redlatch.ErrTimeout) })
+		wantEqual(w, "the time that Release took", took, timeout)
+	})
+}
+
+func TestReleaseWithAnEndedContextContinuesInTheBackground(t *testing.T) {
+	runAllKinds(t, func(w *world, k kind) {
+		lease := w.lock(k.lock(w.newProcess()))
+		took := timed(func() { w.wantError(lease.Release(w.canceled()), context.Canceled) })
+		wantEqual(w, "the time that Release took", took, 0)
+
+		time.Sleep(promptly)
+		w.wantNoKeys()
+	})
+}
+
+func TestConcurrentReleasesShareOneResult(t *testing.T) {
+	run(t, 1, func(w *world) {
+		p := w.newProcess()
+		lease := w.lock(p.mutex())
+		w.doAll("DEL", "m")
+		concurrently(5, func(int) { w.wantError(lease.Release(w.ctx), redlatch.ErrLost) })
+		wantEqual(w, "releases", p.calls("release"), 1)
+	})
+}

@@ -1,0 +1,449 @@
+package virtual_test
+
+import (
+	"context"
+	"fmt"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/redlatch/redlatch"
+	"github.com/redlatch/redlatch/internal/tuning"
+	"github.com/redlatch/redlatch/tests/sim"
+)
+
+// validity is how long a lease with the default Expiry lasts: the RedLock specification allows 1% and 2 ms for drift.
+const validity = expiry - 302*ms
+
+func TestValidityCountsFromBeforeTheRequest(t *testing.T) {
+	runAllKinds(t, func(w *world, k kind) {
+		p := w.newProcess()
+		w.wantFree(k.lock(p))
+		p.inject(anyScript, always, delayReply(150*ms))
+
+		start := time.Now()
+		lease := w.lock(k.lock(p))
+		wantEqual(w, "validity after Lock", lease.ValidUntil().Sub(start), validity)
+
+		time.Sleep(cadence + time.Second)
+		wantEqual(w, "validity after an extension", lease.ValidUntil().Sub(start), cadence+validity)
+
+		start = time.Now()
+		w.wantError(lease.Confirm(w.ctx))
+		wantEqual(w, "validity after Confirm", lease.ValidUntil().Sub(start), validity)
+	})
+}
+
+// The second node of the majority replies only to a retransmission, so its copy of the lock is younger.
+func TestValidityCountsFromTheOldestRequestOfTheMajority(t *testing.T) {
+	run(t, 3, func(w *world) {
+		p := w.newProcess()
+		w.wantFree(p.mutex())
+		w.nodes[2].crash(sim.KeepAll)
+
+		p.conns[1].inject("acquire", once, dropRequest)
+		start := time.Now()
+		lease := w.lock(p.mutex())
+		wantEqual(w, "validity after Lock", lease.ValidUntil().Sub(start), validity)
+
+		p.conns[1].inject("extend", once, dropRequest)
+		start = time.Now()
+		w.wantError(lease.Confirm(w.ctx))
+		wantEqual(w, "validity after Confirm", lease.ValidUntil().Sub(start), validity)
+	})
+}
+
+func TestDeadlineMovesOnlyWhenAMajorityHasConfirmed(t *testing.T) {
+	run(t, 3, func(w *world) {
+		p := w.newProcess()
+		lease := w.lock(p.mutex())
+		deadline := lease.ValidUntil()
+
+		p.conns[0].link.Cut(true)
+		p.conns[1].link.Cut(true)
+		w.awaitEnd(lease)
+		wantEqual(w, "the end of the lease", time.Now(), deadline)
+		w.wantEnded(lease, redlatch.ErrLost, errNode, redlatch.ErrTimeout)
+	})
+}
+
+func TestGrantWithLessThanMinValidityIsRejected(t *testing.T) {
+	runAllKinds(t, func(w *world, k kind) {
+		p := w.newProcessWith(redlatch.Options{Expiry: time.Second, MinValidity: 900 * ms})
+		remove := p.inject("acquire", always, delayReply(100*ms))
+		err := w.tryLockError(k.lock(p))
+		w.wantError(err, errNode, redlatch.ErrTimeout)
+		w.wantMessage(err, "MinValidity")
+		w.wantNoKeys()
+
+		remove()
+		p.inject("acquire", always, delayReply(70*ms))
+		w.wantFree(k.lock(p))
+	})
+}
+
+func TestGrantThatArrivesAfterASuspensionIsRejected(t *testing.T) {
+	runAllKinds(t, func(w *world, k kind) {
+		p := w.newProcess()
+		p.inject("acquire", always, delayReply(50*ms))
+		time.AfterFunc(25*ms, func() { p.machine.Step(time.Hour) })
+		w.wantError(w.tryLockError(k.lock(p)), errNode, redlatch.ErrTimeout)
+	})
+}
+
+// The holder is cut off at various points between extensions and during them. The referee checks the overlap.
+func TestPartitionedHolderStopsBeforeTheNextOneStarts(t *testing.T) {
+	runAllKinds(t, func(w *world, k kind) {
+		opts := rarelyPolls
+		opts.Expiry = 3 * time.Second
+		holder, successor := w.newProcessWith(opts), w.newProcessWith(opts)
+		w.eachNode(func(n *node) { n.SetRate(1.009) }) // just within the allowance for drift
+
+		for _, cutAfter := range []time.Duration{100 * ms, 999 * ms, 1000 * ms, 1001 * ms, 1002 * ms, 2500 * ms} {
+			cutAt := time.Now().Add(cutAfter)
+			lease := w.lock(k.lock(holder))
+			next := w.wait(k.rival(successor))
+			time.Sleep(time.Until(cutAt))
+			heal := holder.partition()
+
+			time.Sleep(promptly)
+			deadline := lease.ValidUntil()
+			w.awaitEnd(lease)
+			wantEqual(w, "the end of the lease", time.Now(), deadline)
+			w.wantEnded(lease, redlatch.ErrLost, errNode, redlatch.ErrTimeout)
+			w.wantWaiting(next)
+
+			w.release(next.granted(1100 * ms)) // an unconfirmed extension may have arrived
+			heal()
+			time.Sleep(2 * readTimeout)
+		}
+	})
+}
+
+func TestExtensionConfirmedAfterTheDeadlineDoesNotReviveTheLease(t *testing.T) {
+	runOn1And3(t, func(w *world) {
+		p := w.newProcess()
+		lease := w.lock(p.mutex())
+
+		// The wall clock passes the old deadline, but not the new one, while the reply is on its way.
+		time.Sleep(cadence - time.Second)
+		p.inject("extend", once, delayReply(100*ms))
+		time.AfterFunc(50*ms, func() { p.machine.Step(validity - cadence + 2*time.Second) })
+		w.wantError(lease.Confirm(w.ctx), redlatch.ErrLost)
+
+		p.machine.Step(-time.Hour)
+		w.wantEnded(lease, redlatch.ErrLost)
+		time.Sleep(promptly)
+		w.wantFree(w.newProcess().mutex())
+	})
+}
+
+// While a machine is suspended, its monotonic clock stops, so afterwards only its wall clock has moved.
+func TestLeaseEndsAfterASuspension(t *testing.T) {
+	runNamed(t, "when it is examined", 1, func(w *world) {
+		p := w.newProcess()
+		lease := w.lock(p.mutex())
+		p.machine.Step(validity)
+		w.wantEnded(lease, redlatch.ErrLost)
+	})
+
+	runNamed(t, "by itself", 1, func(w *world) {
+		p := w.newProcess()
+		for range 2 { // the clock is watched again after a time without leases
+			ctx := w.lock(p.mutex()).Context()
+			time.Sleep(2500 * ms)
+			p.machine.Step(time.Hour)
+			time.Sleep(tuning.ClockCheckInterval)
+			w.wantError(context.Cause(ctx), redlatch.ErrLost)
+			time.Sleep(time.Minute)
+		}
+	})
+}
+
+func TestShortSuspensionBringsTheExtensionForward(t *testing.T) {
+	run(t, 1, func(w *world) {
+		p := w.newProcess()
+		lease := w.lock(p.mutex())
+		p.machine.Step(25 * time.Second)
+		wantBetween(w, "validity", time.Until(lease.ValidUntil()), 4*time.Second, 5*time.Second)
+
+		time.Sleep(tuning.ClockCheckInterval + promptly)
+		wantEqual(w, "extensions", p.calls("extend"), 1)
+		time.Sleep(expiry)
+		w.release(lease)
+	})
+}
+
+func TestSettingTheWallClockBackDoesNotProlongALease(t *testing.T) {
+	run(t, 1, func(w *world) {
+		p := w.newProcess()
+		lease := w.lock(p.mutex())
+		p.partition()
+		p.machine.Step(-time.Hour)
+		wantBetween(w, "the rest of the lease", w.awaitEnd(lease), validity-2*promptly, validity)
+	})
+}
+
+func TestContextsEndBeforeTheReleaseIsSent(t *testing.T) {
+	runAllKinds(t, func(w *world, k kind) {
+		p := w.newProcess()
+		var contexts []context.Context
+		p.inject("release", always, before(func() {
+			for i, ctx := range contexts {
+				if ctx.Err() == nil {
+					w.Errorf("context %d is still live", i)
+				}
+			}
+		}))
+
+		w.check(redlatch.Do(w.ctx, k.lock(p), func(ctx context.Context) error {
+			lease, _ := redlatch.FromContext(ctx)
+			child, cancel := context.WithCancel(ctx)
+			w.Cleanup(cancel)
+			contexts = []context.Context{ctx, child, lease.Context(), lease.Bind(w.ctx)}
+			return nil
+		}))
+	})
+}
+
+// Within a process the lock can change hands without a round trip, so nothing else would hide a delay.
+func TestContextsEndBeforeTheNextGoroutineGetsTheLock(t *testing.T) {
+	run(t, 1, func(w *world) {
+		p := w.newProcess()
+		var previous []context.Context
+		concurrently(8, func(int) {
+			for range 50 {
+				w.wantError(redlatch.Do(w.ctx, w.refereed(p.mutex()), func(ctx context.Context) error {
+					for _, earlier := range previous {
+						w.wantError(context.Cause(earlier), redlatch.ErrReleased)
+					}
+					lease, _ := redlatch.FromContext(ctx)
+					previous = []context.Context{ctx, lease.Bind(w.ctx)}
+					time.Sleep(ms)
+					return nil
+				}))
+			}
+		})
+		wantBetween(w, "releases on the node for 400 leases", p.calls("release"), 1, 40)
+	})
+}
+
+func TestBoundContextEndsWithItsParentOrTheLease(t *testing.T) {
+	run(t, 1, func(w *world) {
+		lockCtx, cancelLock := context.WithCancel(w.ctx)
+		lease, err := w.newProcess().mutex().Lock(lockCtx)
+		w.check(err)
+		cancelLock()
+		wantEqual(w, "a value of Lock's context", lease.Context().Value(callerKey{}), any(true))
+
+		brief, lasting := lease.Bind(w.withTimeout(time.Second)), lease.Bind(w.ctx)
+		time.Sleep(expiry)
+		w.wantError(context.Cause(brief), context.DeadlineExceeded)
+		w.wantError(context.Cause(lasting))
+		carried, _ := redlatch.FromContext(lasting)
+		wantEqual(w, "the lease in the context", carried, lease)
+
+		w.doAll("DEL", "m")
+		w.awaitEnd(lease)
+		synctest.Wait()
+		w.wantError(context.Cause(lasting), redlatch.ErrLost)
+		w.wantError(context.Cause(lease.Bind(w.ctx)), redlatch.ErrLost)
+	})
+}
+
+func TestCrashedHolderBlocksOthersForOneExpiry(t *testing.T) {
+	runAllKinds(t, func(w *world, k kind) {
+		crashed, other := w.newProcess(), w.newProcess()
+		start := time.Now()
+		w.lock(k.lock(crashed))
+		crashed.kill()
+
+		time.Sleep(expiry / 2)
+		for _, n := range w.nodes { // restarts that keep the data change nothing
+			n.crash(sim.KeepAll)
+			n.Restart(0)
+		}
+		time.Sleep(time.Until(start.Add(expiry - promptly)))
+		w.wantBusy(k.rival(other))
+		time.Sleep(promptly)
+		w.wantFree(k.rival(other))
+	})
+}
+
+func TestWaiterGetsACrashedHoldersLockWhenItExpires(t *testing.T) {
+	runAllKinds(t, func(w *world, k kind) {
+		crashed := w.newProcess()
+		start := time.Now()
+		w.lock(k.lock(crashed))
+		queue := w.waitInNewProcesses(2, k.rival, rarelyPolls)
+		time.Sleep(cadence)
+		crashed.kill()
+
+		time.Sleep(time.Until(start.Add(cadence + expiry - ms)))
+		w.wantWaiting(queue...)
+		w.wantServedInOrder(queue, promptly)
+	})
+}
+
+func TestLeaseCostsOneCallPerNodeAndCadence(t *testing.T) {
+	runAllKinds(t, func(w *world, k kind) {
+		p := w.newProcessWith(redlatch.Options{ExtensionCadence: 4 * time.Second})
+		lease := w.lock(k.lock(p))
+		before := p.calls(anyScript)
+
+		time.Sleep(60*4*time.Second + time.Second)
+		wantEqual(w, "calls in 60 cadences", p.calls(anyScript)-before, 60*len(w.nodes))
+		for _, n := range w.nodes {
+			wantBetween(w, "the TTL", n.ttl(k.holdersKey), expiry-time.Second-2*promptly, expiry-time.Second)
+		}
+		w.release(lease)
+	})
+}
+
+// Another client may have held the lock meanwhile, so an extension must not restore it.
+func TestLeaseIsLostAtTheFirstExtensionThatFindsItMissing(t *testing.T) {
+	runAllKinds(t, func(w *world, k kind) {
+		lease := w.lock(k.lock(w.newProcess()))
+		for _, n := range w.nodes[len(w.nodes)/2:] {
+			n.do("DEL", k.holdersKey)
+		}
+
+		wantBetween(w, "time until the loss", w.awaitEnd(lease), cadence-2*promptly, cadence)
+		w.wantEnded(lease, redlatch.ErrLost)
+		wantBetween(w, "validity", time.Until(lease.ValidUntil()), -time.Hour, 0)
+
+		time.Sleep(promptly)
+		for _, n := range w.nodes {
+			wantEqual(w, "the lock exists", n.exists(k.holdersKey), false)
+		}
+		w.wantError(lease.Release(w.ctx), redlatch.ErrLost)
+	})
+}
+
+func TestLeaseSurvivesAnOutageThatEndsBeforeItsDeadline(t *testing.T) {
+	for name, failure := range map[string]fault{
+		"refused": failWith(errRefused),
+		"broken":  failWith(errBroken),
+		"silent":  dropRequest,
+		"loading": replyWith(sim.ReplyError("LOADING Redis is loading the dataset in memory")),
+	} {
+		t.Run(name, func(t *testing.T) {
+			runKinds(t, []kind{mutex, permit}, func(w *world, k kind) {
+				p := w.newProcess()
+				lease := w.lock(k.lock(p))
+
+				// Silent connections are tied up until the client's read timeout.
+				margin := 200 * ms
+				if name == "silent" {
+					margin = readTimeout / 2
+				}
+				time.AfterFunc(validity-margin, p.inject("extend", always, failure))
+				time.Sleep(2 * expiry)
+				w.release(lease)
+			}, 1, 3)
+		})
+	}
+}
+
+func TestConfirmAsksTheNodes(t *testing.T) {
+	runAllKinds(t, func(w *world, k kind) {
+		p := w.newProcess()
+		lease := w.lock(k.lock(p))
+
+		heal := p.partition()
+		w.wantError(lease.Confirm(w.ctx), errNode, redlatch.ErrTimeout)
+		w.wantError(lease.Confirm(w.withTimeout(promptly)), context.DeadlineExceeded, errNode, redlatch.ErrTimeout)
+		w.wantLive(lease)
+		heal()
+
+		w.doAll("DEL", k.holdersKey)
+		w.wantError(lease.Confirm(w.ctx), redlatch.ErrLost)
+		w.wantEnded(lease, redlatch.ErrLost)
+
+		lease = w.lock(k.lock(p))
+		w.release(lease)
+		w.wantError(lease.Confirm(w.ctx), redlatch.ErrReleased)
+	})
+}
+
+func TestSlowConfirmDoesNotMoveTheDeadlineBack(t *testing.T) {
+	run(t, 1, func(w *world) {
+		p := w.newProcess()
+		lease := w.lock(p.mutex())
+		p.inject("extend", once, delayReply(100*ms))
+		go func() { w.wantError(lease.Confirm(w.ctx)) }()
+
+		time.Sleep(50 * ms)
+		w.wantError(lease.Confirm(w.ctx))
+		deadline := lease.ValidUntil()
+		time.Sleep(time.Second)
+		wantEqual(w, "the deadline", lease.ValidUntil(), deadline)
+	})
+}
+
+func TestReleaseDoesNotWaitForAnExtension(t *testing.T) {
+	runAllKinds(t, func(w *world, k kind) {
+		p := w.newProcess()
+		lease := w.lock(k.lock(p))
+		p.inject("extend", always, delayRequest(time.Second))
+		var confirmed atomic.Value
+		go func() { confirmed.Store(lease.Confirm(w.ctx)) }()
+		time.Sleep(promptly)
+
+		took := timed(func() { w.wantError(lease.Release(w.ctx)) })
+		wantBetween(w, "the time that Release took", took, 0, promptly)
+		wantBetween(w, "validity", time.Until(lease.ValidUntil()), -promptly, 0)
+
+		time.Sleep(2 * time.Second)
+		w.wantError(confirmed.Load().(error), redlatch.ErrReleased)
+		w.wantNoKeys()
+	})
+}
+
+func TestRepairRestoresTheLockOnANodeThatLostIt(t *testing.T) {
+	runKinds(t, quorumKinds, func(w *world, k kind) {
+		lease := w.lock(k.lock(w.newProcess()))
+		w.nodes[0].do("DEL", k.holdersKey)
+		time.Sleep(cadence + promptly)
+		wantEqual(w, "the holders", fmt.Sprint(w.nodes[0].holders(k)), fmt.Sprint(w.nodes[1].holders(k)))
+
+		w.nodes[1].crash(sim.KeepNone)
+		time.Sleep(2 * expiry)
+		w.release(lease)
+	}, 3)
+}
+
+func TestRepairWaitsForAnotherHolder(t *testing.T) {
+	runKinds(t, quorumKinds, func(w *world, k kind) {
+		n := w.nodes[0]
+		n.plantHolder(k, 4*time.Second)
+		lease := w.tryLock(k.lock(w.newProcess()))
+		next := w.wait(k.rival(w.newProcess()))
+
+		time.Sleep(3 * time.Second)
+		wantEqual(w, "the holders", fmt.Sprint(n.holders(k)), fmt.Sprint([]string{stranger}))
+		time.Sleep(time.Second + maxPoll)
+		wantEqual(w, "the holders", fmt.Sprint(n.holders(k)), fmt.Sprint(w.nodes[1].holders(k)))
+
+		w.release(lease)
+		w.release(next.granted(promptly))
+	}, 3)
+}
+
+func TestLeaseSurvivesARollingRestartBesideWaiters(t *testing.T) {
+	runKinds(t, quorumKinds, func(w *world, k kind) {
+		opts := redlatch.Options{Expiry: 6 * time.Second}
+		lease := w.lock(k.lock(w.newProcessWith(opts)))
+		queue := w.waitInNewProcesses(3, k.rival, opts)
+
+		for _, n := range w.nodes {
+			n.restartEmpty()
+			time.Sleep(opts.Expiry)
+			w.wantLive(lease)
+			w.wantWaiting(queue...)
+		}
+		w.release(lease)
+		w.wantServedInOrder(queue, time.Second)
+	}, 3, 5)
+}

@@ -1,0 +1,552 @@
+package virtual_test
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/redlatch/redlatch"
+	"github.com/redlatch/redlatch/internal/tuning"
+	"github.com/redlatch/redlatch/tests/sim"
+)
+
+func TestWaitersAreServedInOrderOfArrival(t *testing.T) {
+	runAllKinds(t, func(w *world, k kind) {
+		lease := w.lock(k.lock(w.newProcess()))
+		queue := w.waitInNewProcesses(5, k.rival, rarelyPolls)
+		time.Sleep(3 * time.Minute) // longer than a queue entry lasts unless it is refreshed
+		stop := w.tryRepeatedly(k.rival(w.newProcess()))
+
+		w.release(lease)
+		w.wantServedInOrder(queue[:4], promptly)
+		last := queue[4].granted(promptly)
+		wantEqual(w, "grants to a newcomer", stop(), 0)
+		w.release(last)
+	})
+}
+
+func TestWaitersThatCannotBeNotifiedKeepTheirTurn(t *testing.T) {
+	runOn1And3(t, func(w *world) {
+		lease := w.lock(w.newProcess().mutex())
+		var queue []*waiter
+		for _, adapt := range []adapter{basicAdapter, basicAdapter, fullAdapter, basicAdapter, basicAdapter} {
+			queue = append(queue, w.wait(w.newProcessOn(adapt, rarelyPolls).mutex()))
+		}
+		time.Sleep(time.Second)
+		stop := w.tryRepeatedly(w.newProcess().mutex())
+
+		w.release(lease)
+		w.wantServedInOrder(queue[:4], 3*tuning.UnsubscribedPollInterval/2+promptly)
+		last := queue[4].granted(2 * tuning.UnsubscribedPollInterval)
+		wantEqual(w, "grants to a newcomer", stop(), 0)
+		w.release(last)
+	})
+}
+
+func TestLockIsReservedForTheNotifiedWaiter(t *testing.T) {
+	runAllKinds(t, func(w *world, k kind) {
+		lease, slow := w.lock(k.lock(w.newProcess())), w.newProcessWith(rarelyPolls)
+		first := w.wait(k.rival(slow))
+		slow.machine.Pause(false)
+		w.release(lease)
+
+		w.wantBusy(k.lock(w.newProcess()))
+		second := w.wait(k.rival(w.newProcessWith(rarelyPolls)))
+		slow.machine.Resume()
+		w.wantServedInOrder([]*waiter{first, second}, promptly)
+	})
+}
+
+// No release hands over a lock that expires, so the newcomer's own call has to.
+func TestNewcomerDoesNotTakeAnExpiredLockFromAWaiter(t *testing.T) {
+	runAllKinds(t, func(w *world, k kind) {
+		w.eachNode(func(n *node) { n.plantHolder(k, time.Minute) })
+		next := w.wait(k.rival(w.newProcessWith(rarelyPolls)))
+		w.doAll("DEL", k.holdersKey)
+
+		w.wantBusy(k.lock(w.newProcess()))
+		w.release(next.granted(promptly))
+	})
+}
+
+func TestWaiterHoldsTheLockForAFullExpiry(t *testing.T) {
+	runAllKinds(t, func(w *world, k kind) {
+		lease := w.lock(k.rival(w.newProcess()))
+		next := w.wait(k.lock(w.newProcess()))
+		w.release(lease)
+		lease = next.granted(promptly)
+
+		for _, n := range w.nodes {
+			wantBetween(w, "the TTL", n.ttl(k.holdersKey), expiry-2*promptly, expiry)
+			wantEqual(w, "holders", len(n.holders(k)), 1)
+			wantEqual(w, "queue keys", n.do("EXISTS", k.queueKey(), k.waitersKey()), any(0))
+		}
+		w.release(lease)
+	})
+}
+
+func TestWaitingDoesNotChangeTheHoldersTTL(t *testing.T) {
+	runAllKinds(t, func(w *world, k kind) {
+		start := time.Now()
+		w.lock(k.lock(w.newProcess()))
+		departing := w.wait(k.rival(w.newProcessWith(rarelyPolls)))
+		w.wantBusy(k.rival(w.newProcess()))
+		departing.cancel()
+		time.Sleep(time.Second)
+
+		for _, n := range w.nodes {
+			wantBetween(w, "the TTL", n.ttl(k.holdersKey)+time.Since(start), expiry-ms, expiry+promptly)
+			wantEqual(w, "queue keys", n.do("EXISTS", k.queueKey(), k.waitersKey()), any(0))
+		}
+	})
+}
+
+func TestWaiterThatMissesItsTurnIsSkipped(t *testing.T) {
+	runAllKinds(t, func(w *world, k kind) {
+		lease, stalled := w.lock(k.lock(w.newProcess())), w.newProcess()
+		first, second := w.wait(k.rival(stalled)), w.wait(k.rival(w.newProcess()))
+		stalled.machine.Pause(false)
+
+		start := time.Now()
+		w.release(lease)
+		lease = second.granted(claimWindow + maxPoll + 2*promptly)
+		wantBetween(w, "the second waiter's delay", second.returnedAt.Sub(start), claimWindow, time.Second)
+
+		stalled.machine.Resume()
+		time.Sleep(time.Second)
+		w.wantWaiting(first)
+		w.release(lease)
+		w.release(first.granted(promptly))
+	})
+}
+
+func TestEachDeadWaiterCostsAtMostOneClaimWindow(t *testing.T) {
+	const dead = 20
+	runKinds(t, []kind{mutex, permit}, func(w *world, k kind) {
+		lease := w.lock(k.lock(w.newProcess()))
+		var victims []*process
+		for range dead {
+			victims = append(victims, w.newProcess())
+			w.wait(k.lock(victims[len(victims)-1]))
+		}
+		next := w.wait(k.lock(w.newProcess()))
+		for _, p := range victims {
+			p.kill()
+		}
+
+		w.release(lease)
+		w.release(next.granted(maxPoll + dead*(claimWindow+2*promptly)))
+	}, 1, 3)
+}
+
+func TestTryLockSucceedsSoonAfterWaitersWereKilled(t *testing.T) {
+	runAllKinds(t, func(w *world, k kind) {
+		p := w.newProcess()
+		lease := w.lock(k.lock(p))
+		for range 10 {
+			victim := w.newProcess()
+			w.wait(k.rival(victim))
+			victim.kill()
+		}
+		w.release(lease)
+		w.wantBusy(k.lock(p))
+
+		time.Sleep(maxPoll + timeout)
+		w.wantFree(k.lock(p))
+	})
+}
+
+// A live waiter keeps the queue's keys from expiring, so the dead entries have to expire one by one.
+func TestExpiredWaitersAreSkippedAtOnce(t *testing.T) {
+	runAllKinds(t, func(w *world, k kind) {
+		lease := w.lock(k.lock(w.newProcess()))
+		for range 3 {
+			victim := w.newProcess()
+			w.wait(k.rival(victim))
+			victim.kill()
+		}
+		next := w.wait(k.rival(w.newProcess()))
+
+		time.Sleep(maxPoll + timeout)
+		w.release(lease)
+		w.release(next.granted(promptly))
+	})
+}
+
+func TestCanceledWaiterPassesItsTurnOn(t *testing.T) {
+	runAllKinds(t, func(w *world, k kind) {
+		lease, p := w.lock(k.lock(w.newProcess())), w.newProcessWith(rarelyPolls)
+
+		// The waiter's context ends just as its notification arrives.
+		ctx, cancel := context.WithCancel(w.ctx)
+		defer cancel()
+		for _, c := range p.conns {
+			c.onMessage, c.messageDelay = cancel, ms
+		}
+		first := w.waitFor(func(context.Context) (*redlatch.Lease, error) { return k.rival(p).Lock(ctx) })
+		second := w.wait(k.rival(w.newProcessWith(rarelyPolls)))
+
+		w.release(lease)
+		w.wantError(first.result(promptly), context.Canceled, redlatch.ErrNotAcquired)
+		w.release(second.granted(promptly))
+	})
+}
+
+func TestWaitingWriterStopsLaterReaders(t *testing.T) {
+	runOn1And3(t, func(w *world) {
+		lease := w.lock(w.newProcess().reader())
+		queue := []*waiter{
+			w.wait(w.newProcessWith(rarelyPolls).writer()),
+			w.wait(w.newProcessWith(rarelyPolls).reader()),
+			w.wait(w.newProcessWith(rarelyPolls).writer()),
+		}
+		w.wantBusy(w.newProcess().reader())
+		w.wantWaiting(queue...)
+
+		w.release(lease)
+		w.wantServedInOrder(queue, promptly)
+	})
+}
+
+func TestDepartingWriterLetsTheReadersBehindItIn(t *testing.T) {
+	runOn1And3(t, func(w *world) {
+		lease := w.lock(w.newProcess().reader())
+		departing := w.wait(w.newProcessWith(rarelyPolls).writer())
+		behind := w.wait(w.newProcessWith(rarelyPolls).reader())
+
+		departing.cancel()
+		w.release(lease, behind.granted(promptly))
+	})
+}
+
+func TestAdjacentReadersAreServedTogether(t *testing.T) {
+	runOn1And3(t, func(w *world) {
+		lease, p := w.lock(w.newProcess().writer()), w.newProcessWith(rarelyPolls)
+		readers := append(w.waitInNewProcesses(2, reader.lock, rarelyPolls), w.wait(p.reader()), w.wait(p.reader()))
+		behind := w.wait(w.newProcessWith(rarelyPolls).writer())
+
+		w.release(lease)
+		var leases []*redlatch.Lease
+		for _, r := range readers {
+			leases = append(leases, r.granted(promptly))
+		}
+		w.release(leases[1:]...)
+		w.wantWaiting(behind)
+		w.release(leases[0])
+		w.release(behind.granted(promptly))
+	})
+}
+
+func TestNeitherReadersNorWritersStarve(t *testing.T) {
+	for _, tt := range []struct{ many, one kind }{{reader, writer}, {writer, reader}} {
+		t.Run("one "+tt.one.name, func(t *testing.T) {
+			runOn1And3(t, func(w *world) {
+				lockers := []redlatch.Locker{tt.one.lock(w.newProcess())}
+				for range 4 {
+					lockers = append(lockers, tt.many.lock(w.newProcess()))
+				}
+				result := w.contend(time.Second, promptly, lockers...)
+				w.wantEven(result)
+				wantBetween(w, "the longest wait", result.longestWait, promptly, 5*2*promptly)
+			})
+		})
+	}
+}
+
+// The process has measured no round trip when it first joins the queue.
+func TestDistantNewProcessGetsABusyLock(t *testing.T) {
+	for name, adapt := range adapters {
+		t.Run(name, func(t *testing.T) {
+			runKinds(t, []kind{mutex, permit}, func(w *world, k kind) {
+				distant := w.newProcessOn(adapt, redlatch.Options{})
+				distant.setRoundTrip(400 * ms)
+
+				result := w.contend(4*time.Second, 50*ms, k.lock(distant), k.lock(w.newProcess()), k.lock(w.newProcess()))
+				wantBetween(w, "grants to the distant process", result.grants[0], 2, 10)
+			}, 1, 3)
+		})
+	}
+}
+
+// Notifications take far longer than the round trips suggest, as in a process that is short of CPU time.
+func TestClaimWindowGrowsAfterAMissedTurn(t *testing.T) {
+	runKinds(t, []kind{mutex, permit}, func(w *world, k kind) {
+		sluggish := w.newProcessWith(rarelyPolls)
+		sluggish.conns[0].messageDelay = 350 * ms
+
+		result := w.contend(4*time.Second, 50*ms, k.lock(sluggish), k.lock(w.newProcess()), k.lock(w.newProcess()))
+		wantBetween(w, "grants to the sluggish process", result.grants[0], 2, 10)
+	}, 1)
+}
+
+func TestOrderDoesNotDependOnClocks(t *testing.T) {
+	run(t, 3, func(w *world) {
+		w.nodes[0].Step(time.Hour)
+		w.nodes[1].Step(-20 * time.Second)
+		w.longestTTL = 2 * time.Hour // for a token from the fast clock
+
+		lease := w.lock(w.newProcess().mutex())
+		var queue []*waiter
+		for _, offset := range []time.Duration{0, time.Hour, -time.Hour, 0} {
+			p := w.newProcessWith(rarelyPolls)
+			p.machine.Step(offset)
+			queue = append(queue, w.wait(p.mutex()))
+		}
+		w.release(lease)
+		w.wantServedInOrder(queue, promptly)
+	})
+}
+
+func TestWaiterPresentsTheSameTicketToEveryNode(t *testing.T) {
+	run(t, 3, func(w *world) {
+		lease, distant := w.lock(w.newProcess().mutex()), w.newProcessWith(rarelyPolls)
+		distant.conns[2].setRoundTrip(100 * ms)
+		queue := []*waiter{w.wait(distant.mutex()), w.wait(w.newProcessWith(rarelyPolls).mutex())}
+		wantEqual(w, "waiters that have reached the distant node", len(w.nodes[2].queue(mutex)), 1)
+
+		time.Sleep(time.Second)
+		for _, n := range w.nodes[1:] {
+			wantEqual(w, "the queue", fmt.Sprint(n.queue(mutex)), fmt.Sprint(w.nodes[0].queue(mutex)))
+		}
+		w.release(lease)
+		w.wantServedInOrder(queue, promptly)
+	})
+}
+
+// One node has missed the earlier waiters, so it offers a ticket that would overtake them.
+func TestWaiterTakesTheHighestTicket(t *testing.T) {
+	run(t, 3, func(w *world) {
+		lease := w.lock(w.newProcess().mutex())
+		queue := w.waitInNewProcesses(3, mutex.lock, rarelyPolls)
+		w.nodes[0].do("DEL", mutex.queueKey(), mutex.waitersKey())
+		w.nodes[2].Pause()
+
+		queue = append(queue, w.wait(w.newProcessWith(rarelyPolls).mutex()))
+		for _, n := range w.nodes[:2] {
+			wantEqual(w, "the last ticket", n.list("ZRANGE", mutex.queueKey(), "-1", "-1", "WITHSCORES")[1], "4")
+		}
+		w.nodes[2].Resume()
+		w.release(lease)
+		w.wantServedInOrder(queue, time.Second)
+	})
+}
+
+// Half of the nodes hand the lock to one waiter, and half to the other.
+func TestWaitersThatSplitTheNodesSettleSoon(t *testing.T) {
+	for name, adapt := range adapters {
+		for _, nodes := range []int{2, 4} {
+			runNamed(t, fmt.Sprint(name, " on ", nodes), nodes, func(w *world) {
+				lease := w.lock(w.newProcess().mutex())
+				var queue []*waiter
+				for range 3 {
+					queue = append(queue, w.wait(w.newProcessOn(adapt, rarelyPolls).mutex()))
+				}
+				for _, n := range w.nodes[nodes/2:] {
+					n.do("ZADD", mutex.queueKey(), "0", n.queue(mutex)[1])
+				}
+
+				w.release(lease)
+				w.wantServedInOrder(queue, time.Second)
+			})
+		}
+	}
+}
+
+func TestWaiterDoesNotKeepAMinority(t *testing.T) {
+	run(t, 3, func(w *world) {
+		w.nodes[1].plantHolder(mutex, time.Minute)
+		w.nodes[2].plantHolder(mutex, time.Minute)
+		queue := w.waitInNewProcesses(2, mutex.lock, redlatch.Options{})
+		time.Sleep(5 * time.Second)
+
+		before, holder := w.calls(anyScript), w.nodes[0].holders(mutex)
+		time.Sleep(10 * time.Second)
+		wantBetween(w, "calls per waiter and node in 10 s", (w.calls(anyScript)-before)/6, 10, 100)
+		if slices.Equal(w.nodes[0].holders(mutex), holder) {
+			w.Errorf("%q has kept the free node for 10 s", holder)
+		}
+
+		w.nodes[1].do("DEL", "m")
+		w.nodes[2].do("DEL", "m")
+		w.wantServedInOrder(queue, 2*tuning.MaxBackoff)
+	})
+}
+
+func TestWaitersAreServedBesideANodeThatMissedARelease(t *testing.T) {
+	runKinds(t, quorumKinds, func(w *world, k kind) {
+		p := w.newProcess()
+		lease := w.lock(k.lock(p))
+		queue := w.waitInNewProcesses(8, k.rival, redlatch.Options{})
+
+		p.conns[0].link.Cut(true)
+		w.release(lease)
+		w.wantServedInOrder(queue, promptly)
+		wantEqual(w, "the stale lock exists", w.nodes[0].exists(k.holdersKey), true)
+	}, 3)
+}
+
+func TestWaitersAreServedAfterANodeFails(t *testing.T) {
+	for name, fail := range nodeFailures {
+		runNamed(t, name, 3, func(w *world) {
+			lease := w.lock(w.newProcess().mutex())
+			queue := w.waitInNewProcesses(10, mutex.lock, redlatch.Options{})
+			w.release(lease)
+			w.wantServedInOrder(queue[:3], promptly)
+
+			fail(w.nodes[0])
+			w.wantServedInOrder(queue[3:], claimWindow+2*promptly)
+		})
+	}
+}
+
+func TestWaitersRideOutAnOutage(t *testing.T) {
+	runAllKinds(t, func(w *world, k kind) {
+		lease := w.lock(k.lock(w.newProcess()))
+		queue := w.waitInNewProcesses(3, k.rival, redlatch.Options{})
+
+		w.eachNode(func(n *node) { n.crash(sim.KeepAll) })
+		time.Sleep(2 * (maxPoll + timeout)) // long enough for the queue entries to expire
+		w.eachNode(func(n *node) { n.Restart(time.Second) })
+		time.Sleep(4 * time.Second)
+
+		w.wantWaiting(queue...)
+		w.release(lease)
+		w.wantServedInOrder(queue, promptly)
+	})
+}
+
+func TestWaitersCanceledDuringAnOutageLeaveTheQueueAfterIt(t *testing.T) {
+	runOn1And3(t, func(w *world) {
+		w.eachNode(func(n *node) { n.plantHolder(mutex, time.Minute) })
+		queue := w.waitInNewProcesses(3, mutex.lock, rarelyPolls)
+		w.eachNode(func(n *node) { n.crash(sim.KeepAll) })
+		for _, wt := range queue {
+			wt.cancel()
+		}
+		time.Sleep(2 * time.Second)
+		wantEqual(w, "waiters during the outage", len(w.nodes[0].queue(mutex)), 3)
+
+		w.eachNode(func(n *node) { n.Restart(0) })
+		time.Sleep(2 * tuning.MaxBackoff)
+		wantEqual(w, "waiters after the outage", len(w.nodes[0].queue(mutex)), 0)
+	})
+}
+
+func TestWaitersRejoinAnEvictedQueueInOrder(t *testing.T) {
+	for _, suffix := range []string{"queue", "waiters"} {
+		t.Run(suffix, func(t *testing.T) {
+			runAllKinds(t, func(w *world, k kind) {
+				lease := w.lock(k.lock(w.newProcess()))
+				queue := w.waitInNewProcesses(4, k.rival, redlatch.Options{})
+				w.doAll("DEL", k.keyPrefix+suffix)
+
+				time.Sleep(2 * maxPoll)
+				w.release(lease)
+				w.wantServedInOrder(queue, promptly)
+			})
+		})
+	}
+}
+
+// The release is published after the waiter has joined the queue, but before its subscription is ready.
+func TestNotificationBeforeTheSubscriptionIsNotLost(t *testing.T) {
+	run(t, 1, func(w *world) {
+		lease := w.lock(w.newProcess().mutex())
+		p := w.newProcessWith(rarelyPolls)
+		p.conns[0].subscribeDelay = 35 * ms
+		next := w.wait(p.mutex())
+		w.release(lease)
+		wantEqual(w, "subscriptions at the release", w.nodes[0].Subscriptions(), 0)
+		w.release(next.granted(2 * promptly))
+	})
+}
+
+func TestWaiterRetriesWhenItsSubscriptionBreaks(t *testing.T) {
+	run(t, 1, func(w *world) {
+		lease := w.lock(w.newProcess().mutex())
+		next := w.wait(w.newProcessWith(rarelyPolls).mutex())
+		disconnect := w.nodes[0].Deafen()
+		w.release(lease)
+		w.wantWaiting(next)
+
+		disconnect()
+		w.release(next.granted(promptly))
+	})
+}
+
+func TestLostNotificationCostsOnePoll(t *testing.T) {
+	runAllKinds(t, func(w *world, k kind) {
+		lease := w.lock(k.lock(w.newProcess()))
+		next := w.wait(k.rival(w.newProcessWith(redlatch.Options{MinBusyWait: maxPoll})))
+		w.eachNode(func(n *node) { n.Deafen() })
+
+		w.release(lease)
+		w.wantWaiting(next)
+		w.release(next.granted(maxPoll))
+	})
+}
+
+func TestSilentSubscriptionIsReplaced(t *testing.T) {
+	runOn1And3(t, func(w *world) {
+		lease, p := w.lock(w.newProcess().mutex()), w.newProcessWith(rarelyPolls)
+		next := w.wait(p.mutex())
+		w.eachNode(func(n *node) { n.Deafen() })
+
+		time.Sleep(3*tuning.HeartbeatInterval + time.Second)
+		w.release(lease)
+		w.release(next.granted(promptly))
+		wantEqual(w, "subscriptions", w.nodes[0].Subscriptions(), 1)
+	})
+}
+
+func TestWaiterPollsWhenItMayNotPublish(t *testing.T) {
+	run(t, 1, func(w *world) {
+		withoutPublish := withoutCommand("PUBLISH")
+		holder, p := w.newProcess(), w.newProcessWith(rarelyPolls)
+		holder.inject(anyScript, always, withoutPublish)
+		p.inject(anyScript, always, withoutPublish)
+
+		lease := w.lock(holder.mutex())
+		next := w.wait(p.mutex())
+		time.Sleep(3 * tuning.HeartbeatInterval)
+		w.release(lease)
+		w.release(next.granted(2 * tuning.UnsubscribedPollInterval))
+	})
+}
+
+// withoutCommand is a server on which the given command has been disabled.
+func withoutCommand(command string) fault {
+	return func(b batch) ([]any, error) {
+		for i := range b.calls {
+			b.calls[i].source = strings.ReplaceAll(b.calls[i].source, "'"+command+"'", "'DISABLED'")
+		}
+		return b.send()
+	}
+}
+
+func TestSubscriptionIsOpenOnlyWhileItIsNeeded(t *testing.T) {
+	runOn1And3(t, func(w *world) {
+		holder, p := w.newProcess(), w.newProcessWith(rarelyPolls)
+		for range 2 {
+			lease := w.lock(holder.mutex())
+			w.wantBusy(p.mutex())
+			wantEqual(w, "subscriptions without waiters", w.nodes[0].Subscriptions(), 0)
+
+			next := w.wait(p.mutex())
+			time.Sleep(2 * tuning.SubscriptionIdleTimeout)
+			w.release(lease)
+			w.release(next.granted(promptly))
+			wantEqual(w, "subscriptions just after a wait", w.nodes[0].Subscriptions(), 1)
+
+			before := w.calls(anyScript)
+			time.Sleep(tuning.SubscriptionIdleTimeout)
+			wantEqual(w, "subscriptions of an idle process", w.nodes[0].Subscriptions(), 0)
+			time.Sleep(10 * time.Minute)
+			wantEqual(w, "calls of an idle process", w.calls(anyScript)-before, 0)
+			w.wantNoKeys()
+		}
+	})
+}

@@ -1,0 +1,248 @@
+package virtual_test
+
+import (
+	"context"
+	"fmt"
+	"strconv"
+	"testing"
+	"time"
+
+	"github.com/redlatch/redlatch"
+	"github.com/redlatch/redlatch/tests/sim"
+)
+
+// token returns the last token that the node has stored, or 0.
+func (n *node) token(k kind) int64 {
+	text, _ := n.do("HGET", k.stateKey(), "token").(string)
+	token, _ := strconv.ParseInt(text, 10, 64)
+	return token
+}
+
+func (w *world) wantTokenOnMajority(k kind, token int64) {
+	w.Helper()
+	stored := 0
+	for _, n := range w.nodes {
+		if n.token(k) >= token {
+			stored++
+		}
+	}
+	if 2*stored <= len(w.nodes) {
+		w.Errorf("only %d of %d nodes have stored token %d", stored, len(w.nodes), token)
+	}
+}
+
+// nextToken acquires and releases l, checks that its token is higher than last, and returns it.
+func (w *world) nextToken(l redlatch.Locker, last int64) int64 {
+	w.Helper()
+	lease := w.tryLock(l)
+	token := lease.Token()
+	if token <= last {
+		w.Errorf("token %d follows %d", token, last)
+	}
+	w.release(lease)
+	return token
+}
+
+func TestTokensRiseWhateverTheClientsClocksShow(t *testing.T) {
+	runKinds(t, fencedKinds, func(w *world, k kind) {
+		var last int64
+		for _, offset := range []time.Duration{0, 900 * ms, -900 * ms, 48 * time.Hour, -48 * time.Hour, 3 * time.Second} {
+			p := w.newProcess()
+			p.machine.Step(offset)
+			last = w.nextToken(k.lock(p), last)
+			last = w.nextToken(k.lock(p), last)
+			wantBetween(w, "the token's lead over the nodes' clocks", time.Until(time.UnixMicro(last)), -time.Second, time.Second)
+		}
+	}, 1, 3)
+}
+
+func TestTokensRiseAfterTheNodesHaveForgottenThem(t *testing.T) {
+	runKinds(t, fencedKinds, func(w *world, k kind) {
+		ahead, behind := w.newProcess(), w.newProcess()
+		ahead.machine.Step(900 * ms)
+		behind.machine.Step(-900 * ms)
+
+		last := w.nextToken(k.lock(ahead), 0)
+		time.Sleep(retention + time.Second)
+		w.wantNoKeys()
+		last = w.nextToken(k.lock(behind), last)
+
+		w.eachNode((*node).restartEmpty)
+		w.nextToken(k.lock(w.newProcess()), last)
+	}, 1, 3)
+}
+
+// Only one node of the first majority has a fast clock, and the second majority does without it.
+func TestTokenIsStoredOnAMajorityBeforeLockReturns(t *testing.T) {
+	runKinds(t, []kind{mutex, writer}, func(w *world, k kind) {
+		w.longestTTL = 2 * time.Hour
+		w.nodes[0].Step(time.Hour)
+		w.nodes[2].crash(sim.KeepAll)
+
+		lease, err := k.lock(w.newProcess()).Lock(w.ctx)
+		w.check(err)
+		w.wantTokenOnMajority(k, lease.Token())
+		w.release(lease)
+
+		w.nodes[0].crash(sim.KeepAll)
+		w.nodes[2].Restart(0)
+		time.Sleep(10 * time.Minute) // much longer than the retention, but the other clocks have not caught up
+		w.nextToken(k.lock(w.newProcess()), lease.Token())
+	}, 3)
+}
+
+func TestLockFailsIfItsTokenCannotBeStored(t *testing.T) {
+	run(t, 3, func(w *world) {
+		w.nodes[0].Step(time.Minute)
+		w.nodes[2].crash(sim.KeepAll)
+		p := w.newProcess()
+		p.conns[1].inject("extend", always, failWith(errRefused))
+
+		w.wantError(w.tryLockError(p.mutex()), errNode)
+		wantEqual(w, "the attempt has left a holder", w.nodes[0].exists("m"), false)
+	})
+}
+
+func TestUnreadTokenLeavesNothingBehind(t *testing.T) {
+	runAllKinds(t, func(w *world, k kind) {
+		p := w.newProcess()
+		lease := w.lock(k.lock(p))
+		time.Sleep(expiry)
+		w.release(lease)
+		w.wantNoKeys()
+	})
+}
+
+func TestNamesThatAreUsedOnceDoNotFillTheNodes(t *testing.T) {
+	runOn1And3(t, func(w *world) {
+		p := w.newProcess()
+		for i := range 100 {
+			w.check(redlatch.Do(w.ctx, p.Mutex(fmt.Sprint("message-", i)), func(context.Context) error { return nil }))
+		}
+		time.Sleep(promptly)
+		w.wantNoKeys()
+
+		for i := range 20 {
+			w.nextToken(p.Mutex(fmt.Sprint("fenced-", i)), 0)
+		}
+		wantEqual(w, "keys for tokens that were read", len(w.nodes[0].lockKeys()), 20)
+		time.Sleep(retention)
+		w.wantNoKeys()
+	})
+}
+
+func TestTokensRiseIfAClockIsSetBackWithinTheRetention(t *testing.T) {
+	for _, keep := range []time.Duration{retention, time.Minute} {
+		t.Run(keep.String(), func(t *testing.T) {
+			runKinds(t, fencedKinds, func(w *world, k kind) {
+				p := w.newProcessWith(redlatch.Options{TokenRetention: keep})
+				last := w.nextToken(k.lock(p), 0)
+
+				time.Sleep(keep - 100*ms)
+				w.stepClocks(-keep)
+				p.machine.Step(-keep)
+				w.nextToken(k.lock(p), last)
+			}, 1, 3)
+		})
+	}
+}
+
+func TestUnreadHolderDoesNotEraseAnEarlierToken(t *testing.T) {
+	runAllKinds(t, func(w *world, k kind) {
+		p := w.newProcess()
+		last := w.nextToken(k.rival(p), 0)
+		w.wantFree(k.lock(p))
+		w.replay(p.sentCalls("release")[1:2])
+
+		w.stepClocks(-2 * time.Second)
+		w.nextToken(k.rival(p), last)
+	})
+}
+
+// The first lease of the cohort reads its token, and the last one releases the lock on the nodes.
+func TestTokenReadByAnyLeaseOfACohortIsKept(t *testing.T) {
+	run(t, 1, func(w *world) {
+		p := w.newProcess()
+		lease, second := w.holdWithWaiter(p.mutex(), p.mutex())
+		last := lease.Token()
+		w.release(lease)
+		w.release(second.granted(atOnce))
+		wantEqual(w, "releases on the node", p.calls("release"), 1)
+
+		w.stepClocks(-2 * time.Second)
+		w.nextToken(p.mutex(), last)
+	})
+}
+
+// A holder whose lease has been ended for it is still at work, and may read its token later.
+func TestTokenOfAnInterruptedHolderIsKept(t *testing.T) {
+	for name, interrupt := range map[string]func(*process, *redlatch.Lease){
+		"closed":    func(p *process, _ *redlatch.Lease) { _ = p.Close() },
+		"suspended": func(p *process, _ *redlatch.Lease) { p.machine.Step(time.Hour) },
+	} {
+		runNamed(t, name, 1, func(w *world) {
+			p := w.newProcess()
+			lease := w.lock(p.mutex())
+			interrupt(p, lease)
+			w.awaitEnd(lease)
+			time.Sleep(promptly)
+
+			w.stepClocks(-2 * time.Second)
+			w.nextToken(w.newProcess().mutex(), lease.Token())
+		})
+	}
+}
+
+func TestTokenOutlastsAHolderThatCrashes(t *testing.T) {
+	for _, held := range []time.Duration{0, 2*expiry + time.Second} {
+		t.Run(fmt.Sprint("after ", held), func(t *testing.T) {
+			runKinds(t, fencedKinds, func(w *world, k kind) {
+				p := w.newProcess()
+				lease := w.lock(k.lock(p))
+				time.Sleep(held)
+				p.kill()
+
+				time.Sleep(w.nodes[0].ttl(k.holdersKey) + retention - time.Second)
+				w.wantTokenOnMajority(k, lease.Token())
+				time.Sleep(time.Second + promptly)
+				w.wantNoKeys()
+			}, 1, 3)
+		})
+	}
+}
+
+func TestTokenAheadOfTheClockIsKeptUntilTheClockOvertakesIt(t *testing.T) {
+	run(t, 1, func(w *world) {
+		w.longestTTL = 2 * time.Hour
+		p, crashing := w.newProcess(), w.newProcess()
+		last := w.nextToken(p.mutex(), 0)
+		w.stepClocks(-time.Hour)
+		w.doAll("PEXPIRE", mutex.stateKey(), "1000") // setting the clock back has prolonged it
+
+		last = w.lock(crashing.mutex()).Token()
+		crashing.kill()
+		time.Sleep(20 * time.Minute)
+		last = w.nextToken(p.mutex(), last)
+		time.Sleep(20 * time.Minute)
+		w.nextToken(p.mutex(), last)
+	})
+}
+
+func TestExtensionRestoresAnEvictedToken(t *testing.T) {
+	runKinds(t, fencedKinds, func(w *world, k kind) {
+		lease := w.lock(k.lock(w.newProcess()))
+		w.doAll("DEL", k.stateKey())
+		time.Sleep(cadence + promptly)
+		w.wantTokenOnMajority(k, lease.Token())
+		w.release(lease)
+	}, 1, 3)
+}
+
+func TestExtensionNeverLowersTheStoredToken(t *testing.T) {
+	run(t, 1, func(w *world) {
+		p := w.newProcess()
+		first, second := w.lock(p.permits(1, 2)), w.lock(p.permits(1, 2))
+		w.check(first.Confirm(w.ctx))
+		wantEqual(w, "the stored token", w.nodes[0].token(permit), second.Token())
+	})
+}
