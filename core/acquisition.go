@@ -153,7 +153,7 @@ func (a *Acquisition) queueEntryLocked() string {
 
 	// The claim window is the time to learn of one's turn and reach the nodes. If that has proved
 	// too short, for whatever reason, it is doubled.
-	window := a.resource.grace()
+	window := a.resource.Grace()
 	if !client.notifier.isLive() {
 		window += 2 * tuning.UnsubscribedPollInterval
 	}

@@ -120,8 +120,8 @@ func (r *Resource) Tokens() int {
 	return 0
 }
 
-// grace returns how long a healthy process may need for an exchange with the lock's slowest node.
-func (r *Resource) grace() time.Duration {
+// Grace returns how long a healthy process may need for an exchange with the lock's slowest node.
+func (r *Resource) Grace() time.Duration {
 	var roundTrip time.Duration
 	for _, n := range r.nodes {
 		roundTrip = max(roundTrip, n.health.smoothedRoundTrip())
@@ -132,7 +132,7 @@ func (r *Resource) grace() time.Duration {
 // GraceOver returns a channel that fires when the nodes that have not replied to a request are no longer worth
 // waiting for. A node that has already been silent for a long time is probably down, and is not waited for.
 func (r *Resource) GraceOver(hasReplied func(node int) bool) <-chan time.Time {
-	grace, longest := r.grace(), time.Duration(0)
+	grace, longest := r.Grace(), time.Duration(0)
 	for _, n := range r.nodes {
 		if !hasReplied(n.index) {
 			longest = max(longest, grace-n.health.silence())

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"sync/atomic"
+	"time"
 
 	"github.com/redlatch/redlatch/core"
 	"github.com/redlatch/redlatch/observe"
@@ -50,8 +51,9 @@ func (g *grant) repair(votes *tally) {
 	}
 
 	go func() {
-		// A node that is slower than this is repaired after a later extension.
-		_ = votes.countUntil(g.acquisition.Context(), votes.graceOver(), func() bool { return false })
+		// A node that has been down is waited for too: if it has just recovered, it is the one that lacks
+		// the lock. A node that is slower than this is repaired after a later extension.
+		_ = votes.countUntil(g.acquisition.Context(), time.After(g.resource.Grace()), func() bool { return false })
 
 		lacking := votes.denyingNodes()
 		if len(lacking) > 0 && g.repairing.CompareAndSwap(false, true) {

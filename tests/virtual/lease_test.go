@@ -431,6 +431,20 @@ func TestRepairWaitsForAnotherHolder(t *testing.T) {
 	}, 3)
 }
 
+func TestNodeThatFailedTheAcquisitionIsRepairedAtTheNextExtension(t *testing.T) {
+	runKinds(t, quorumKinds, func(w *world, k kind) {
+		p := w.newProcess()
+		p.conns[2].inject("acquire", once, failWith(errRefused))
+		p.conns[2].setRoundTrip(5 * ms) // it replies after the majority
+		lease := w.lock(k.lock(p))
+
+		time.Sleep(cadence + promptly)
+		w.nodes[0].Pause()
+		time.Sleep(2 * expiry)
+		w.release(lease)
+	}, 3)
+}
+
 func TestLeaseSurvivesARollingRestartBesideWaiters(t *testing.T) {
 	runKinds(t, quorumKinds, func(w *world, k kind) {
 		opts := redlatch.Options{Expiry: 6 * time.Second}
