@@ -94,7 +94,7 @@ func (r *Resource) collect(ctx context.Context, responses <-chan nodeResult) map
 			return received
 		}
 
-		if replied == r.Quorum() && graceOver == nil {
+		if replied >= r.Quorum() { // anew after each result, because the nodes that are left may all be down
 			graceOver = r.GraceOver(func(node int) bool { _, ok := received[node]; return ok })
 		}
 	}

@@ -85,13 +85,27 @@ func (t *tally) wonOrDenied() bool { return t.verdict() == won || t.verdict() ==
 // a majority has replied without agreeing, or too many have failed, the rest get only a short grace.
 func (t *tally) count(ctx context.Context) error {
 	heardEnough := func() bool { return t.verdict() != undecided || t.yes+t.no >= t.resource.Quorum() }
-	if err := t.countUntil(ctx, nil, heardEnough); err != nil || t.complete() || t.wonOrDenied() {
+	if err := t.countUntil(ctx, nil, heardEnough); err != nil {
 		return err
 	}
-	return t.countUntil(ctx, t.graceOver(), t.wonOrDenied)
+	return t.countDuringGrace(ctx, t.wonOrDenied)
 }
 
-func (t *tally) graceOver() <-chan time.Time { return t.resource.GraceOver(t.heardFrom) }
+// countDuringGrace is like countUntil, and stops when the remaining nodes are no longer worth waiting for. That is
+// decided anew after each reply, because the nodes that are left may all be down.
+func (t *tally) countDuringGrace(ctx context.Context, done func() bool) error {
+	for !t.complete() && !done() {
+		select {
+		case reply := <-t.replies:
+			t.add(reply)
+		case <-t.resource.GraceOver(t.heardFrom):
+			return nil
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
+	return nil
+}
 
 // heardFrom reports whether a node has replied or failed.
 func (t *tally) heardFrom(node int) bool {

@@ -49,6 +49,7 @@ func TestContendingProcessesAreServedEvenly(t *testing.T) {
 		{"three nodes", 3, healthy, roundTrip},
 		{"five nodes", 5, healthy, roundTrip},
 		{"one of three hung", 3, func(w *world, _ int, _ *process) { w.nodes[0].Pause() }, roundTrip},
+		{"one of five hung", 5, func(w *world, _ int, _ *process) { w.nodes[0].Pause() }, roundTrip},
 		{"a stale key", 3, func(w *world, _ int, _ *process) { w.nodes[0].plantHolder(mutex, expiry) }, roundTrip},
 		{"one process cut off from a node", 3, func(_ *world, i int, p *process) { p.conns[0].link.Cut(i == 0) }, roundTrip},
 		{"each process near another node", 3, func(_ *world, i int, p *process) {
@@ -70,6 +71,26 @@ func TestContendingProcessesAreServedEvenly(t *testing.T) {
 			wantBetween(w, "the longest wait", result.longestWait, hold, 2*processes*turn)
 		})
 	}
+}
+
+// The first three replies disagree, and the fourth is worth waiting for. The hung node's is not.
+func TestUndecidedRoundDoesNotWaitForAHungNode(t *testing.T) {
+	run(t, 5, func(w *world) {
+		p := w.newProcess()
+		w.nodes[0].Pause()
+		p.conns[4].setRoundTrip(5 * ms)
+		lease := w.lock(p.mutex())
+		time.Sleep(time.Second)
+		w.nodes[1].do("DEL", "m")
+		w.nodes[2].do("DEL", "m")
+
+		took := timed(func() {
+			_, err := admin.Inspect(w.ctx, p.mutex())
+			w.wantError(err)
+			w.wantError(lease.Release(w.ctx))
+		})
+		wantBetween(w, "the time for two rounds", took, promptly, 2*promptly)
+	})
 }
 
 func TestProcessesMayListTheNodesInAnyOrder(t *testing.T) {
