@@ -19,6 +19,8 @@ import (
 	"github.com/redlatch/redlatch/internal/resp"
 )
 
+const pollInterval = 5 * time.Millisecond
+
 // An env is what one run of a case works with. Only the case's own goroutine may report failures.
 type env struct {
 	testing.TB // receives the failures; the suite's own tests intercept them here
@@ -72,10 +74,11 @@ func (e *env) fillPool(s core.Scripter, p *proxy.Proxy) {
 	p.Delay(50 * time.Millisecond)
 	defer p.Delay(0)
 
-	_ = concurrently(8, func(int) error {
-		_, err := send(e.ctx, s, e.script(`return 1`)) // a small pool may refuse some of the calls
-		return err
+	err := concurrently(8, func(int) error {
+		_, err := send(e.ctx, s, e.script(`return 1`))
+		return ignoreExhaustedPool(err)
 	})
+	e.must(err, "concurrent calls")
 	e.mustSend(s, e.script(`return 1`))
 }
 
@@ -111,7 +114,20 @@ func (e *env) waitFor(what string, done func() bool) {
 		if e.ctx.Err() != nil {
 			e.Fatalf("timed out waiting for %s", what)
 		}
-		time.Sleep(5 * time.Millisecond)
+		time.Sleep(pollInterval)
+	}
+}
+
+// eventually repeats a step until its error wraps want, or is nil if want is.
+func (e *env) eventually(want error, step string, try func() error) {
+	e.Helper()
+	for err := try(); !errors.Is(err, want); {
+		time.Sleep(pollInterval)
+		next := try()
+		if e.ctx.Err() != nil {
+			e.Fatalf("%s: kept getting %v, want %v", step, err, want)
+		}
+		err = next
 	}
 }
 
@@ -133,18 +149,18 @@ func async(f func() error) <-chan error {
 	return result
 }
 
-// concurrently calls f(0) to f(n-1) at the same time, and returns one of their errors.
-func concurrently(n int, f func(i int) error) (err error) {
-	results := make([]<-chan error, n)
-	for i := range results {
-		results[i] = async(func() error { return f(i) })
+// concurrently calls f(0) to f(n-1) at the same time. It returns the first error at once.
+func concurrently(n int, f func(i int) error) error {
+	results := make(chan error, n)
+	for i := range n {
+		go func() { results <- f(i) }()
 	}
-	for _, result := range results {
-		if failure := <-result; err == nil {
-			err = failure
+	for range n {
+		if err := <-results; err != nil {
+			return err
 		}
 	}
-	return err
+	return nil
 }
 
 // script returns a call of source with one key.
@@ -170,7 +186,10 @@ func send(ctx context.Context, s core.Scripter, call core.Call) (any, error) {
 // mustSend is like send for a call that has to succeed. It returns the normalized reply.
 func (e *env) mustSend(s core.Scripter, call core.Call) any {
 	e.Helper()
-	reply, err := send(e.ctx, s, call)
+	ctx, cancel := context.WithTimeout(context.Background(), e.timeout) // so that waitFor reports its own timeout
+	defer cancel()
+
+	reply, err := send(ctx, s, call)
 	e.must(err, fmt.Sprintf("%s %.60q", call.Command, call.Script))
 	return normalize(reply)
 }

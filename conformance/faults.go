@@ -186,7 +186,7 @@ func testStallLeavesThePoolAlone(e *env) {
 	_, err := us.Mutex("mutex").TryLock(e.ctx)
 	e.wantError(err, redlatch.ErrTimeout, "TryLock while the server hangs")
 	p.Resume()
-	e.waitFor("the client to recover", func() bool { return us.Ping(e.ctx) == nil })
+	e.eventually(nil, "locking after the server has recovered", func() error { return us.Ping(e.ctx) })
 
 	// A client may close a connection on which a call timed out. The others were not involved.
 	for i, after := range p.Recordings()[:len(before)] {

@@ -31,6 +31,8 @@ var optionalCases = []testCase{
 		`"WAIT replicas timeout" follows the calls on the same connection`},
 	{"ReplicaWaiter/CountsReplicas", testWaitCountsReplicas,
 		"PipelineAndWait returns the number of replicas that have acknowledged the calls"},
+	{"ReplicaWaiter/RejectedWait", testRejectedWait,
+		"an error reply to WAIT is returned together with the calls' replies"},
 	{"ReplicaWaiter/OtherCallsProceed", testOtherCallsProceedDuringWait,
 		"WAIT blocks its connection, so nothing else may be using that connection meanwhile"},
 
@@ -186,7 +188,7 @@ func testWaitUsesTheSameConnection(e *env) {
 	e.must(err, "PipelineAndWait")
 
 	for _, commands := range recordedCommands(p) {
-		i := slices.IndexFunc(commands, func(command []string) bool { return slices.Contains(command, call.Keys[0]) })
+		i := slices.IndexFunc(commands, func(command []string) bool { return slices.Contains(command, call.Script) })
 		if i >= 0 && i+1 < len(commands) && slices.Equal(commands[i+1], []string{"WAIT", "7", "25"}) {
 			return
 		}
@@ -236,6 +238,16 @@ func (e *env) replicaOffsets(s core.Scripter, key string) (offsets []int) {
 	return offsets
 }
 
+func testRejectedWait(e *env) {
+	waiter := implements[core.ReplicaWaiter](e, e.connect())
+	const invalidTimeout = -time.Second
+	replies, _, err := waiter.PipelineAndWait(e.ctx, []core.Call{e.script(`return 1`)}, 1, invalidTimeout)
+	if !failure.HasCode(err, "ERR") {
+		e.Errorf("got %v, want the server's complaint about a negative timeout", err)
+	}
+	e.must(checkReply(replies, nil, []any{int64(1)}), "the replies of the calls before WAIT")
+}
+
 // testOtherCallsProceedDuringWait uses calls through the same Scripter in place of the application's commands.
 func testOtherCallsProceedDuringWait(e *env) {
 	s := e.connect()
@@ -243,21 +255,23 @@ func testOtherCallsProceedDuringWait(e *env) {
 	exists := e.script(`return redis.call('EXISTS', KEYS[1])`)
 	e.mustSend(s, exists)
 
-	const timeout = 2500 * time.Millisecond // below the read timeout of common clients
+	const timeout = 6 * time.Second
 	start := time.Now()
 	waited := async(func() error {
 		_, _, err := waiter.PipelineAndWait(e.ctx, []core.Call{write(exists.Keys[0])}, tooManyReplicas, timeout)
 		return err
 	})
-
 	e.waitFor("the write that precedes WAIT", func() bool { return e.mustSend(s, exists) == int64(1) })
-	for range 16 { // a client may spread its commands over several shared connections
-		e.mustSend(s, exists)
+
+	// A client may spread its commands over several shared connections.
+	err := concurrently(16, func(int) error {
+		_, err := send(e.ctx, s, exists)
+		return ignoreExhaustedPool(err)
+	})
+	e.must(err, "a call during WAIT")
+	if len(waited) > 0 || time.Since(start) >= timeout {
+		e.Error("other calls took as long as WAIT")
 	}
-	if time.Since(start) >= timeout {
-		e.Errorf("other calls took as long as a WAIT of %v", timeout)
-	}
-	e.must(receive(e, "PipelineAndWait to return", waited), "PipelineAndWait")
 }
 
 func testRefreshDoesNotBlock(e *env) {

@@ -239,10 +239,10 @@ func testNoScript(e *env) {
 		e.wantError(err, core.ErrNoScript, m.name+" of an unknown digest")
 
 		// Another case may flush the cache between the two calls.
-		e.waitFor("EVALSHA to find the script of an earlier EVAL", func() bool {
+		e.eventually(nil, m.name+" of a digest after its source", func() error {
 			e.wantReply(m, call, int64(1))
 			reply, err := m.send(e.ctx, byDigest(call))
-			return checkReply(reply, err, int64(1)) == nil
+			return checkReply(reply, err, int64(1))
 		})
 	}
 }
@@ -258,8 +258,10 @@ func testClosedClient(e *env) {
 	}
 
 	for _, m := range methodsOf(s) {
-		_, err := m.send(e.ctx, e.script(`return 1`))
-		e.wantError(err, core.ErrClosed, m.name+" on a closed client")
+		e.eventually(core.ErrClosed, m.name+" on a closed client", func() error { // it may close in the background
+			_, err := m.send(e.ctx, e.script(`return 1`))
+			return err
+		})
 	}
 }
 
@@ -270,12 +272,16 @@ func testExhaustedPool(e *env) {
 
 	err := concurrently(24, func(i int) error {
 		_, err := methods[i%len(methods)].send(e.ctx, e.script(`return 1`))
-		if errors.Is(err, core.ErrPoolExhausted) {
-			return nil
-		}
-		return err
+		return ignoreExhaustedPool(err)
 	})
 	e.must(err, "a call while all connections are busy")
+}
+
+func ignoreExhaustedPool(err error) error {
+	if errors.Is(err, core.ErrPoolExhausted) {
+		return nil
+	}
+	return err
 }
 
 // A watchedContext records whether anything has looked at it.
@@ -333,12 +339,12 @@ func testHungServer(e *env) {
 	// may still cause errors.
 	p.Resume()
 	for _, m := range methods {
-		e.waitFor("a call to succeed after the server has recovered", func() bool {
+		e.eventually(nil, m.name+" after the server has recovered", func() error {
 			reply, err := m.send(e.ctx, e.script(`return 'current'`))
 			if err == nil {
 				e.must(checkReply(reply, nil, "current"), m.name+" after a call had timed out")
 			}
-			return err == nil
+			return err
 		})
 	}
 }

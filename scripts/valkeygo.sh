@@ -1,20 +1,23 @@
 #!/usr/bin/env bash
-# Makes the adapter for valkey-go of that for rueidis: the one client is a copy of the other, with types of
-# other names. Only go.mod is the adapter's own.
+# Generates the valkey-go adapter from the rueidis adapter. valkey-go is a fork of rueidis that differs only
+# in its names. The adapter's go.mod and go.sum are not generated.
 #
-#   scripts/valkeygo.sh [FOLDER]    # default: adapters/valkeygo
+#   scripts/valkeygo.sh [FOLDER]    # the default is adapters/valkeygo
 set -euo pipefail
 cd "$(dirname "$0")/.."
-to=${1:-adapters/valkeygo}
-for from in adapters/rueidis/*.go; do
-	file=$(basename "$from")
-	client=valkey # what "rueidis." stands for: in tests the adapter, and the client is called client
-	case $file in example_test.go) ;; *_test.go) client=valkeygo ;; esac
+target=${1:-adapters/valkeygo}
+
+for source in adapters/rueidis/*.go; do
+	file=$(basename "$source")
 	{
-		printf '// Code generated from %s by scripts/valkeygo.sh; DO NOT EDIT.\n\n' "$from"
-		sed -E "/^\/\/ The client's module is /,/^\/\/\$/d
-			s#github.com/redis/rueidis#github.com/valkey-io/valkey-go#; s#adapters/rueidis#adapters/valkeygo#
-			s/\brueidis\.([A-Z])/$client.\1/g; s/\b(Is|Non)?Redis(Err|Error|Result|Message|Nil)\b/\1Valkey\2/g
-			s/redis-([abc]:)/valkey-\1/g; s/^(package|\/\/ Package) rueidis/\1 valkeygo/; s/redlatch: rueidis:/redlatch: valkeygo:/; s/\brueidis\b/valkey-go/g" "$from"
-	} | gofmt >"$to/${file/rueidis/valkeygo}"
+		printf '// Code generated from %s by scripts/valkeygo.sh; DO NOT EDIT.\n\n' "$source"
+		sed -E '
+			s#github.com/redis/rueidis#github.com/valkey-io/valkey-go#
+			s#adapters/rueidis#adapters/valkeygo#
+			s#^(package|// Package) rueidis#\1 valkeygo#
+			s/\brueidis\.([A-Z])/valkey.\1/g
+			s/\b(Is|Non)?Redis(Error|Result|Nil)\b/\1Valkey\2/g
+			s/\brueidis\b/valkey-go/g
+		' "$source"
+	} | gofmt >"$target/${file/rueidis/valkeygo}"
 done

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"reflect"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/redis/go-redis/v9"
@@ -32,6 +33,9 @@ type Scripter struct {
 	client    Client
 	unwrapped Client               // nil if the client is nil
 	cluster   *redis.ClusterClient // nil unless that is what unwrapped is
+
+	hasSucceeded atomic.Bool // a call has succeeded, so a cluster client has its slot map
+	keysVerified atomic.Bool // see primaryFor
 }
 
 var _ interface {
@@ -76,51 +80,70 @@ func (s *Scripter) Eval(ctx context.Context, source string, keys, args []string)
 
 // Pipeline implements [core.Pipeliner].
 func (s *Scripter) Pipeline(ctx context.Context, calls []core.Call) ([]any, error) {
-	return execute(ctx, s.client.Pipeline(), calls, nil)
+	return s.execute(ctx, s.client.Pipeline(), calls, nil)
 }
 
 // PipelineAndWait implements [core.ReplicaWaiter]. A pipeline has its connection to itself.
-func (s *Scripter) PipelineAndWait(ctx context.Context, calls []core.Call, replicas int, timeout time.Duration) ([]any, int, error) {
+func (s *Scripter) PipelineAndWait(
+	ctx context.Context, calls []core.Call, replicas int, timeout time.Duration,
+) ([]any, int, error) {
+	client := s.client
+	if s.cluster != nil {
+		var err error
+		if client, err = s.primaryFor(ctx, calls[0].Keys[0]); err != nil {
+			return nil, 0, err
+		}
+	}
+
 	wait := redis.NewIntCmd(ctx, "WAIT", replicas, timeout.Milliseconds())
-	replies, err := execute(ctx, s.client.Pipeline(), calls, wait)
+	replies, err := s.execute(ctx, client.Pipeline(), calls, wait)
 	if err != nil {
 		return nil, 0, err
 	}
 	return replies, int(wait.Val()), wait.Err()
 }
 
-// execute sends the calls, followed by last unless it is nil.
-func execute(ctx context.Context, pipe redis.Pipeliner, calls []core.Call, last redis.Cmder) ([]any, error) {
-	cmds := make([]*redis.Cmd, len(calls))
+// execute sends the calls, followed by wait unless it is nil.
+func (s *Scripter) execute(ctx context.Context, pipe redis.Pipeliner, calls []core.Call, wait redis.Cmder) ([]any, error) {
+	cmds := make([]scriptCmd, len(calls))
 	for i, call := range calls {
 		cmds[i] = newCmd(ctx, call)
 		_ = pipe.Process(ctx, cmds[i]) // it only queues the command
 	}
-	if last != nil {
-		_ = pipe.Process(ctx, last)
+	if wait != nil {
+		_ = pipe.Process(ctx, wait)
 	}
-
-	_, err := pipe.Exec(ctx) // the first error of any command, or that of a hook
-	if err != nil && !isErrorReply(err) {
-		return nil, translate(err)
-	}
+	_, execErr := pipe.Exec(ctx)
 
 	replies := make([]any, len(cmds))
 	for i, cmd := range cmds {
 		reply, err := cmd.Result()
 		switch {
+		case err == nil && reply == nil && execErr != nil:
+			// A hook or the connection's handshake has failed before the command was sent.
+			return nil, s.translate(ctx, execErr)
 		case err == nil, errors.Is(err, redis.Nil):
 			replies[i] = reply
-		case isErrorReply(err):
-			replies[i] = translate(err)
+		case errors.As(err, new(redis.Error)):
+			replies[i] = s.translate(ctx, err)
 		default:
-			return nil, translate(err)
+			return nil, s.translate(ctx, err)
 		}
+	}
+
+	if execErr == nil {
+		s.hasSucceeded.Store(true)
 	}
 	return replies, nil
 }
 
-func newCmd(ctx context.Context, call core.Call) *redis.Cmd {
+// A scriptCmd is a command that go-redis 9.19 and later do not send again by themselves. Their retry would
+// make a release look as if the lock had been lost, whereas core knows when it has sent a call twice.
+type scriptCmd struct{ *redis.Cmd }
+
+func (scriptCmd) NoRetry() bool { return true }
+
+func newCmd(ctx context.Context, call core.Call) scriptCmd {
 	const firstKey = 3
 	args := make([]any, firstKey, firstKey+len(call.Keys)+len(call.Args))
 	args[0], args[1], args[2] = call.Command, call.Script, len(call.Keys)
@@ -136,7 +159,7 @@ func newCmd(ctx context.Context, call core.Call) *redis.Cmd {
 
 	cmd := redis.NewCmd(ctx, args...)
 	cmd.SetFirstKeyPos(firstKey) // saves a cluster client from asking the server with COMMAND
-	return cmd
+	return scriptCmd{cmd}
 }
 
 // A scriptSource is sent in full, but hooks that print it show only its digest.
@@ -149,49 +172,32 @@ func (s scriptSource) String() string {
 	return "<script " + hex.EncodeToString(digest[:]) + ">"
 }
 
-func isErrorReply(err error) bool {
-	var reply redis.Error
-	return errors.As(err, &reply)
-}
+// poolExhaustedMessage is the text of redis.ErrPoolExhausted, which go-redis 9.7 does not export.
+const poolExhaustedMessage = "redis: connection pool exhausted"
 
-func translate(err error) error {
+func (s *Scripter) translate(ctx context.Context, err error) error {
 	switch {
-	case errors.Is(err, redis.ErrClosed):
-		return fmt.Errorf("%w: %w", core.ErrClosed, err)
-	case errors.Is(err, redis.ErrPoolExhausted):
-		return fmt.Errorf("%w: %w", core.ErrPoolExhausted, err)
-	case strings.HasPrefix(err.Error(), "NOSCRIPT "):
+	case redis.HasErrorPrefix(err, "NOSCRIPT "):
 		return fmt.Errorf("%w: %w", core.ErrNoScript, err)
+	case redis.HasErrorPrefix(err, "MOVED ") && s.cluster != nil:
+		s.Refresh()
+		return fmt.Errorf("TRYAGAIN the client's slot map is out of date: %w", err)
+	case strings.Contains(err.Error(), poolExhaustedMessage):
+		return fmt.Errorf("%w: %w", core.ErrPoolExhausted, err)
+	case errors.Is(err, redis.ErrClosed) && s.isClosed(ctx):
+		return fmt.Errorf("%w: %w", core.ErrClosed, err)
 	default:
 		return err
 	}
 }
 
-// Route implements [core.Pipeliner].
-func (s *Scripter) Route(key string) (server string, ok bool) {
-	if s.cluster == nil {
-		return "", true
-	}
-	primary, err := s.cluster.MasterForKey(canceled, key)
-	if err != nil {
-		return "", false
-	}
-	return primary.Options().Addr, true
-}
-
-// canceled keeps a cluster client from contacting the servers if it has no slot map yet.
-var canceled = func() context.Context {
-	ctx, cancel := context.WithCancel(context.Background())
-	cancel()
-	return ctx
-}()
-
-// Refresh implements [core.Refresher]. A cluster client would otherwise keep sending to a dead primary for up
-// to a minute.
-func (s *Scripter) Refresh() {
-	if s.cluster != nil {
-		s.cluster.ReloadState(context.Background())
-	}
+// isClosed reports whether the application has closed the client. A cluster client also returns
+// redis.ErrClosed for a server that it has just dropped, but sends no further commands there.
+func (s *Scripter) isClosed(ctx context.Context) bool {
+	pipe := s.unwrapped.Pipeline()
+	pipe.Ping(ctx)
+	_, err := pipe.Exec(ctx)
+	return errors.Is(err, redis.ErrClosed)
 }
 
 // Check implements [core.Checker].

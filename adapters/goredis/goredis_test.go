@@ -3,244 +3,253 @@ package goredis_test
 import (
 	"context"
 	"errors"
-	"net"
-	"slices"
+	"fmt"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/redlatch/redlatch"
 	"github.com/redlatch/redlatch/adapters/goredis"
-	"github.com/redlatch/redlatch/adapters/internal/adaptertest"
+	"github.com/redlatch/redlatch/conformance"
 	"github.com/redlatch/redlatch/core"
+	"github.com/redlatch/redlatch/internal/proxy"
 )
 
-// The client configurations that change what the adapter sees.
-var configurations = []adaptertest.Configuration{
-	{Name: "RESP3 ContextTimeoutEnabled", Dial: dial(3, true)},
-	{Name: "RESP3", Dial: dial(3, false)},
-	{Name: "RESP2 ContextTimeoutEnabled", Dial: dial(2, true)},
-	{Name: "RESP2, wrapped", Dial: func(t testing.TB, addr string) (adaptertest.Node, func()) {
-		client := redis.NewClient(&redis.Options{Addr: addr, Protocol: 2, ReadTimeout: adaptertest.Timeout})
-		return goredis.New(told{client}), func() { _ = client.Close() }
-	}},
-	{Name: "connections as TLS makes them", Dial: dial(2, true, func(o *redis.Options) {
-		o.Dialer = func(ctx context.Context, network, addr string) (net.Conn, error) {
-			c, err := new(net.Dialer).DialContext(ctx, network, addr)
-			return opaque{c}, err
-		}
-	})},
-}
+const unreachable = "127.0.0.1:1"
 
-var small = []adaptertest.Configuration{
-	{Name: "MaxActiveConns below PoolSize", Dial: dial(2, true, func(o *redis.Options) { o.MaxActiveConns = 2 })},
-}
+var ctx = context.Background()
 
-// An opaque connection hides its socket, so that the client cannot look whether the server
-// has closed it.
-type opaque struct{ net.Conn }
-
-func dial(protocol int, contextTimeout bool, change ...func(*redis.Options)) func(testing.TB, string) (adaptertest.Node, func()) {
-	return func(t testing.TB, addr string) (adaptertest.Node, func()) {
-		o := &redis.Options{
-			Addr: addr, Protocol: protocol, ContextTimeoutEnabled: contextTimeout, ReadTimeout: adaptertest.Timeout,
-		}
-		for _, f := range change {
-			f(o)
-		}
-		client := redis.NewClient(o)
-		s := goredis.New(client)
-		if err := s.Check(); err != nil {
-			t.Fatal(err)
-		}
-		return s, func() { _ = client.Close() }
-	}
-}
-
-// Wrappers of a client: told says what it wraps, silent does not.
+// A wrapper reveals the client that it wraps, and an opaqueWrapper does not.
 type (
-	told   struct{ redis.UniversalClient }
-	silent struct{ redis.UniversalClient }
+	wrapper       struct{ redis.UniversalClient }
+	opaqueWrapper struct{ redis.UniversalClient }
 )
 
-func (w told) Unwrap() redis.UniversalClient { return w.UniversalClient }
+func (w wrapper) Unwrap() redis.UniversalClient { return w.UniversalClient }
 
-// Two processes may hold one lock if their clients choose among databases.
-func TestCheck(t *testing.T) {
-	cluster := func(change func(*redis.ClusterOptions)) *redis.ClusterClient {
-		o := &redis.ClusterOptions{Addrs: []string{"127.0.0.1:1"}}
-		change(o)
-		c := redis.NewClusterClient(o)
-		t.Cleanup(func() { _ = c.Close() })
-		return c
+// A pipelineHook runs before each pipeline of scripts. If it returns an error, the pipeline is not sent.
+type pipelineHook func(cmds []redis.Cmder) error
+
+func (pipelineHook) DialHook(next redis.DialHook) redis.DialHook          { return next }
+func (pipelineHook) ProcessHook(next redis.ProcessHook) redis.ProcessHook { return next }
+
+func (h pipelineHook) ProcessPipelineHook(next redis.ProcessPipelineHook) redis.ProcessPipelineHook {
+	return func(ctx context.Context, cmds []redis.Cmder) error {
+		if strings.HasPrefix(cmds[0].Name(), "eval") {
+			if err := h(cmds); err != nil {
+				return err
+			}
+		}
+		return next(ctx, cmds)
 	}
-	client := redis.NewClient(&redis.Options{Addr: "127.0.0.1:1"})
-	sentinel := redis.NewFailoverClient(&redis.FailoverOptions{MasterName: "m", SentinelAddrs: []string{"127.0.0.1:1"}})
-	routed := redis.NewFailoverClusterClient(&redis.FailoverOptions{
-		MasterName: "m", SentinelAddrs: []string{"127.0.0.1:1"}, RouteRandomly: true,
-	})
-	ring := redis.NewRing(&redis.RingOptions{Addrs: map[string]string{"a": "127.0.0.1:1"}})
-	t.Cleanup(func() {
-		_, _, _, _ = client.Close(), sentinel.Close(), routed.Close(), ring.Close()
-	})
-	for _, tt := range []struct {
+}
+
+// prefixKeys is a pipelineHook that moves all keys into a namespace.
+func prefixKeys(cmds []redis.Cmder) error {
+	for _, cmd := range cmds {
+		if args := cmd.Args(); cmd.Name() != "wait" {
+			for i := range args[2].(int) {
+				args[3+i] = "tenant:" + args[3+i].(string)
+			}
+		}
+	}
+	return nil
+}
+
+func closeAfter[C redis.UniversalClient](t *testing.T, client C) C {
+	t.Cleanup(func() { client.Close() })
+	return client
+}
+
+// newMutex returns a mutex whose name no other test uses.
+func newMutex(t *testing.T, client goredis.Client, opts *redlatch.Options) *redlatch.Mutex {
+	locks, err := redlatch.New(opts, goredis.New(client))
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { locks.Close() })
+	return locks.Mutex(fmt.Sprint(t.Name(), time.Now().UnixNano()))
+}
+
+func TestCheckRejectsClientsThatAllowTwoHolders(t *testing.T) {
+	addrs := []string{unreachable}
+	cluster := func(opts redis.ClusterOptions) *redis.ClusterClient {
+		opts.Addrs = addrs
+		return closeAfter(t, redis.NewClusterClient(&opts))
+	}
+	standalone := closeAfter(t, redis.NewClient(&redis.Options{Addr: unreachable}))
+	ring := closeAfter(t, redis.NewRing(&redis.RingOptions{Addrs: map[string]string{"a": unreachable}}))
+	sentinel := redis.FailoverOptions{MasterName: "primary", SentinelAddrs: addrs}
+	routedSentinel := redis.FailoverOptions{MasterName: "primary", SentinelAddrs: addrs, RouteRandomly: true}
+
+	tests := []struct {
 		name   string
 		client goredis.Client
-		want   string // in the error; "" for none
+		want   string // part of the error; empty if the client is suitable
 	}{
+		{"standalone", standalone, ""},
+		{"wrapped twice", wrapper{wrapper{standalone}}, ""},
+		{"Sentinel", closeAfter(t, redis.NewFailoverClient(&sentinel)), ""},
+		{"Sentinel with RouteRandomly", closeAfter(t, redis.NewFailoverClusterClient(&routedSentinel)), ""},
+		{"Cluster", cluster(redis.ClusterOptions{}), ""},
+
 		{"nil", nil, "nil"},
-		{"typed nil", (*redis.Client)(nil), "nil"},
-		{"typed nil in a UniversalClient", redis.UniversalClient((*redis.ClusterClient)(nil)), "nil"},
+		{"nil pointer", (*redis.Client)(nil), "nil"},
+		{"wrapped nil", wrapper{}, "nil"},
+		{"wrapped without Unwrap", opaqueWrapper{standalone}, "Unwrap"},
 		{"Ring", ring, "*redis.Ring"},
-		{"MultiDBClient", new(redis.MultiDBClient), "*redis.MultiDBClient"},
-		{"its pipeline", new(redis.AutoPipeliner), "*redis.AutoPipeliner"},
-		{"wrapped", silent{client}, "Unwrap"},
-		{"wrapped, and says so", told{told{client}}, ""},
-		{"wrapped Ring", told{ring}, "*redis.Ring"},
-		{"nothing, wrapped", told{}, "nil"},
-		{"Cluster, ReadOnly", cluster(func(o *redis.ClusterOptions) { o.ReadOnly = true }), "replica"},
-		{"Cluster, RouteByLatency", cluster(func(o *redis.ClusterOptions) { o.RouteByLatency = true }), "replica"},
-		{"Cluster, RouteRandomly", cluster(func(o *redis.ClusterOptions) { o.RouteRandomly = true }), "replica"},
-		{"Cluster", cluster(func(*redis.ClusterOptions) {}), ""},
-		{"standalone", client, ""},
-		{"Sentinel", sentinel, ""},
-		{"Sentinel, RouteRandomly", routed, ""},
-	} {
-		t.Run(tt.name, func(t *testing.T) {
-			err := goredis.New(tt.client).Check()
-			switch {
-			case tt.want == "" && err != nil:
-				t.Errorf("got %v, want no error", err)
-			case tt.want != "" && (!errors.Is(err, core.ErrInvalid) || !strings.Contains(err.Error(), tt.want)):
-				t.Errorf("got %v, want an ErrInvalid that says %q", err, tt.want)
-			}
-		})
+		{"wrapped Ring", wrapper{ring}, "*redis.Ring"},
+		{"Cluster with ReadOnly", cluster(redis.ClusterOptions{ReadOnly: true}), "replica"},
+		{"Cluster with RouteByLatency", cluster(redis.ClusterOptions{RouteByLatency: true}), "replica"},
+		{"Cluster with RouteRandomly", cluster(redis.ClusterOptions{RouteRandomly: true}), "replica"},
+	}
+	for _, tt := range tests {
+		err := goredis.New(tt.client).Check()
+		if (err != nil) != (tt.want != "") || err != nil && !strings.Contains(err.Error(), tt.want) {
+			t.Errorf("%s: Check() = %v, want %q", tt.name, err, tt.want)
+		}
 	}
 }
 
-// Route sends nothing, though the client does not know its cluster before the first command.
-func TestRouteSendsNothing(t *testing.T) {
-	dialled := false
+func TestErrorOfAHookIsReported(t *testing.T) {
+	errOpen := errors.New("the circuit breaker is open")
+	client := closeAfter(t, redis.NewClient(&redis.Options{Addr: unreachable}))
+	client.AddHook(pipelineHook(func([]redis.Cmder) error { return errOpen }))
+
+	if _, err := newMutex(t, client, nil).TryLock(ctx); !errors.Is(err, errOpen) {
+		t.Errorf("TryLock() = %v, want the hook's error", err)
+	}
+}
+
+func TestWrongPasswordIsAPermanentFailure(t *testing.T) {
+	client := redis.NewClient(&redis.Options{Addr: conformance.Addrs(t)[0], Username: "unknown", Password: "wrong"})
+	_, err := newMutex(t, closeAfter(t, client), nil).TryLock(ctx)
+
+	var nodeErr *redlatch.NodeError
+	if !errors.As(err, &nodeErr) || nodeErr.Temporary() || !strings.Contains(err.Error(), "WRONGPASS") {
+		t.Errorf("TryLock() = %v, want a permanent failure with WRONGPASS", err)
+	}
+}
+
+func TestHookThatRewritesKeysSeesEveryCall(t *testing.T) {
+	client := closeAfter(t, redis.NewClient(&redis.Options{Addr: conformance.Addrs(t)[0]}))
+	client.AddHook(pipelineHook(prefixKeys))
+	s := goredis.New(client)
+
+	calls := []core.Call{{Command: "EVAL", Script: "return KEYS[1]", Keys: []string{"k"}}}
+	single, err1 := s.Eval(ctx, calls[0].Script, calls[0].Keys, nil)
+	pipelined, err2 := s.Pipeline(ctx, calls)
+	waited, _, err3 := s.PipelineAndWait(ctx, calls, 0, time.Second)
+	if err := errors.Join(err1, err2, err3); err != nil {
+		t.Fatal(err)
+	}
+	if single != "tenant:k" || pipelined[0] != single || waited[0] != single {
+		t.Errorf("the calls reached the keys %q, %q and %q, want tenant:k for all", single, pipelined[0], waited[0])
+	}
+}
+
+func TestMinReplicasRejectsAClusterHookThatRewritesKeys(t *testing.T) {
+	client := closeAfter(t, newOneShardClient(conformance.Addrs(t)[0]))
+	client.AddHook(pipelineHook(prefixKeys))
+
+	_, err := newMutex(t, client, &redlatch.Options{MinReplicas: 1}).TryLock(ctx)
+	if !errors.Is(err, redlatch.ErrInvalid) {
+		t.Errorf("TryLock() = %v, want ErrInvalid", err)
+	}
+}
+
+func TestDroppedClusterNodeIsNotAClosedClient(t *testing.T) {
+	client := closeAfter(t, newOneShardClient(conformance.Addrs(t)[0]))
+	client.AddHook(pipelineHook(func([]redis.Cmder) error { return redis.ErrClosed }))
+
+	_, err := goredis.New(client).Eval(ctx, "return 1", []string{"k"}, nil)
+	if !errors.Is(err, redis.ErrClosed) || errors.Is(err, core.ErrClosed) {
+		t.Errorf("Eval() = %v, want redis.ErrClosed without core.ErrClosed", err)
+	}
+}
+
+// newCountingClient returns a cluster client with one shard, and the number of times it has loaded its slot map.
+func newCountingClient(t *testing.T) (*redis.ClusterClient, *atomic.Int32) {
+	addr, loads := conformance.Addrs(t)[0], new(atomic.Int32)
 	client := redis.NewClusterClient(&redis.ClusterOptions{
-		Addrs: []string{"127.0.0.1:1"},
-		Dialer: func(ctx context.Context, _, _ string) (net.Conn, error) {
-			dialled = dialled || ctx.Err() == nil
-			return nil, errors.New("there is no server")
+		ClusterSlots: func(context.Context) ([]redis.ClusterSlot, error) {
+			loads.Add(1)
+			return []redis.ClusterSlot{{Start: 0, End: 16383, Nodes: []redis.ClusterNode{{Addr: addr}}}}, nil
 		},
 	})
-	defer client.Close()
-	if route := goredis.New(client).Route("key"); route != "key" || dialled {
-		t.Errorf("got the route %q, connected: %v; want the key alone", route, dialled)
+	return closeAfter(t, client), loads
+}
+
+func TestRouteNeverLoadsTheSlotMap(t *testing.T) {
+	client, loads := newCountingClient(t)
+	s := goredis.New(client)
+	if _, ok := s.Route("k"); ok || loads.Load() != 0 {
+		t.Errorf("before the first call, Route returned ok = %v and loaded %d slot maps", ok, loads.Load())
+	}
+
+	if _, err := s.Eval(ctx, "return 1", []string{"k"}, nil); err != nil {
+		t.Fatal(err)
+	}
+	if server, ok := s.Route("k"); !ok || server == "" {
+		t.Errorf("after the first call, Route() = %q, %v; want the server's address", server, ok)
 	}
 }
 
-// astray answers the first commands as a cluster does whose servers send a client to one another.
-type astray struct{ left int }
-
-type movedError string
-
-func (e movedError) Error() string { return string(e) }
-func (movedError) RedisError()     {}
-
-func (a *astray) DialHook(next redis.DialHook) redis.DialHook { return next }
-
-func (a *astray) ProcessPipelineHook(next redis.ProcessPipelineHook) redis.ProcessPipelineHook {
-	return next
-}
-
-func (a *astray) ProcessHook(redis.ProcessHook) redis.ProcessHook {
-	return func(_ context.Context, cmd redis.Cmder) error {
-		if a.left--; a.left >= 0 {
-			cmd.SetErr(movedError("MOVED 1 127.0.0.1:1"))
-		} else {
-			cmd.(*redis.Cmd).SetVal(int64(7))
-		}
-		return cmd.Err()
-	}
-}
-
-// While the servers of a cluster disagree on the owner of a slot, a call goes on, as it does while the slot is moved.
-func TestServersDisagree(t *testing.T) {
-	client := redis.NewClusterClient(&redis.ClusterOptions{Addrs: []string{"127.0.0.1:1"}})
-	defer client.Close()
-	hook := &astray{left: 5}
-	client.AddHook(hook)
-	if got, err := goredis.New(client).Eval(t.Context(), "return 7", []string{"k"}, nil); err != nil || !slices.Equal(got, []int64{7}) || hook.left != -1 {
-		t.Errorf("got %v, %v, want 7 from the sixth answer", got, err)
-	}
-	hook.left = 1 << 30
-	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Millisecond)
-	defer cancel()
-	if _, err := goredis.New(client).Eval(ctx, "return 7", []string{"k"}, nil); err == nil || !strings.Contains(err.Error(), "MOVED") {
-		t.Errorf("got %v, want what the servers say at the end", err)
-	}
-}
-
-var suite = adaptertest.Suite{Configurations: configurations, Small: small, IsReply: isReply, IsClosed: isClosed}
-
-func TestAdapter(t *testing.T) { suite.Run(t) }
-
-// A cluster has a pool for each server.
-func TestForgottenInCluster(t *testing.T) {
-	adaptertest.Suite{Configurations: []adaptertest.Configuration{{Name: "cluster", Dial: func(t testing.TB, addr string) (adaptertest.Node, func()) {
-		client := redis.NewClusterClient(&redis.ClusterOptions{
-			ContextTimeoutEnabled: true, ReadTimeout: adaptertest.Timeout,
-			ClusterSlots: func(context.Context) ([]redis.ClusterSlot, error) {
-				return []redis.ClusterSlot{{Start: 0, End: 16383, Nodes: []redis.ClusterNode{{Addr: addr}}}}, nil
-			},
-		})
-		return goredis.New(client), func() { _ = client.Close() }
-	}}}}.Forgotten(t)
-}
-
-// The client makes connections that no call has used, and more while others are closed.
-func TestForgottenSpares(t *testing.T) {
-	spares := func(o *redis.Options) { o.MinIdleConns = 16 }
-	adaptertest.Suite{Configurations: []adaptertest.Configuration{
-		{Name: "last first", Dial: dial(2, true, spares)},
-		{Name: "oldest first", Dial: dial(2, true, spares, func(o *redis.Options) { o.PoolFIFO = true })},
-		{Name: "without ContextTimeoutEnabled", Dial: dial(2, false, spares)},
-	}}.Forgotten(t)
-}
-
-func TestTimeoutWhileBusy(t *testing.T) {
-	adaptertest.Suite{Configurations: []adaptertest.Configuration{{Name: "ContextTimeoutEnabled", Dial: dial(2, true)}}}.TimeoutWhileBusy(t)
-}
-
-func TestForgottenOnce(t *testing.T) {
-	adaptertest.Suite{Configurations: []adaptertest.Configuration{{Name: "ContextTimeoutEnabled", Dial: dial(2, true)}}}.ForgottenOnce(t)
-}
-
-func BenchmarkEvalSha(b *testing.B) { suite.BenchmarkEvalSha(b) }
-
-// isReply says whether err is the client's type for an error reply.
-func isReply(err error) bool {
-	var reply redis.Error
-	return errors.As(err, &reply)
-}
-
-func isClosed(err error) bool { return errors.Is(err, redis.ErrClosed) }
-
-// BenchmarkBareEvalSha is the bare client, to compare BenchmarkEvalSha with.
-func BenchmarkBareEvalSha(b *testing.B) {
-	client := redis.NewClient(&redis.Options{Addr: adaptertest.Server(b), ReadTimeout: adaptertest.Timeout})
-	defer client.Close()
-	const source = `return {1, 1234567890123456, 1700000000, 123456}`
-	sha, err := client.ScriptLoad(b.Context(), source).Result()
+func TestRedirectBeforeWaitIsTemporaryAndReloadsTheSlotMap(t *testing.T) {
+	client, loads := newCountingClient(t)
+	moved := core.Call{Command: "EVAL", Script: "return redis.error_reply('MOVED 1 127.0.0.1:1')", Keys: []string{"k"}}
+	replies, _, err := goredis.New(client).PipelineAndWait(ctx, []core.Call{moved}, 0, time.Second)
 	if err != nil {
-		b.Fatal(err)
+		t.Fatal(err)
 	}
-	keys := []string{"{k}1", "{k}2", "{k}3", "{k}4"}
-	args := []string{"a1", "a2", "a3", "a4", "a5", "a6", "a7", "a8"}
-	b.ReportAllocs()
-	for b.Loop() {
-		boxed := make([]any, len(args))
-		for i, a := range args {
-			boxed[i] = a
+	if err, _ := replies[0].(error); err == nil || !(&core.NodeError{Err: err}).Temporary() {
+		t.Errorf("the reply is %v, want a temporary error", replies[0])
+	}
+
+	for deadline := time.Now().Add(10 * time.Second); loads.Load() < 2; time.Sleep(time.Millisecond) {
+		if time.Now().After(deadline) {
+			t.Fatal("the slot map was not loaded again")
 		}
-		if _, err := client.EvalSha(b.Context(), sha, keys, boxed...).Int64Slice(); err != nil {
-			b.Fatal(err)
+	}
+}
+
+func TestLostReplyToReleaseIsNotALostLease(t *testing.T) {
+	if _, ok := any(&redis.Cmd{}).(interface{ NoRetry() bool }); !ok {
+		t.Skip("this version of go-redis always retries")
+	}
+	p, err := proxy.Start(conformance.Addrs(t)[0])
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(p.Close)
+	mutex := newMutex(t, closeAfter(t, redis.NewClient(&redis.Options{Addr: p.Addr()})), nil)
+
+	for _, dropReply := range []bool{false, true} { // the first round caches the scripts
+		lease, err := mutex.Lock(ctx)
+		if err != nil {
+			t.Fatal(err)
 		}
+		if dropReply {
+			p.DropReply()
+		}
+		if err := lease.Release(ctx); err != nil {
+			t.Errorf("Release() = %v", err)
+		}
+	}
+	if p.Stats().Dropped != 1 {
+		t.Error("no reply was dropped")
+	}
+}
+
+func TestHooksPrintADigestInPlaceOfTheSource(t *testing.T) {
+	client := closeAfter(t, redis.NewClient(&redis.Options{Addr: unreachable}))
+	client.AddHook(pipelineHook(func(cmds []redis.Cmder) error { return errors.New(cmds[0].String()) }))
+
+	_, err := goredis.New(client).Eval(ctx, "return 1", []string{"k"}, nil)
+	if want := "<script e0e1f9fabfc9d4800c877a703b823ac0578ff8db>"; err == nil || !strings.Contains(err.Error(), want) {
+		t.Errorf("the hook saw %q, want %s", err, want)
 	}
 }

@@ -13,12 +13,12 @@ func (s *Scripter) Subscribe(ctx context.Context, channel string, ready func(), 
 	defer context.AfterFunc(ctx, func() { _ = sub.Close() })() // Receive ignores cancellation
 
 	if err := sub.Subscribe(ctx, channel); err != nil {
-		return translate(err)
+		return err
 	}
 	for {
 		message, err := sub.Receive(ctx)
 		if err != nil {
-			return translate(err)
+			return err
 		}
 		switch message := message.(type) {
 		case *redis.Subscription:

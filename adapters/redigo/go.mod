@@ -1,9 +1,9 @@
 module github.com/redlatch/redlatch/adapters/redigo
 
-go 1.25.0
+go 1.23.0
 
 require (
-	github.com/gomodule/redigo v1.9.3
+	github.com/gomodule/redigo v1.8.9 // the oldest supported version
 	github.com/redlatch/redlatch v0.0.0
 )
 

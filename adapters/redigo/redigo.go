@@ -52,7 +52,9 @@ func (s *Scripter) Pipeline(ctx context.Context, calls []core.Call) ([]any, erro
 }
 
 // PipelineAndWait implements [core.ReplicaWaiter].
-func (s *Scripter) PipelineAndWait(ctx context.Context, calls []core.Call, replicas int, timeout time.Duration) ([]any, int, error) {
+func (s *Scripter) PipelineAndWait(
+	ctx context.Context, calls []core.Call, replicas int, timeout time.Duration,
+) ([]any, int, error) {
 	replies, err := s.execute(ctx, calls, []any{replicas, timeout.Milliseconds()})
 	if err != nil {
 		return nil, 0, err

@@ -3,21 +3,46 @@ package rueidis_test
 import (
 	"testing"
 
-	"github.com/redlatch/redlatch/adapters/internal/adaptertest"
+	"github.com/redis/rueidis"
+
+	adapter "github.com/redlatch/redlatch/adapters/rueidis"
 	"github.com/redlatch/redlatch/conformance"
 	"github.com/redlatch/redlatch/core"
 )
 
 func TestConformance(t *testing.T) {
-	addrs := conformance.Addrs(t)
-	for _, c := range adaptertest.Wanted(configurations) {
-		t.Run(c.Name, func(t *testing.T) {
-			t.Parallel() // they mostly wait
-			conformance.Run(t, addrs, func(t *testing.T, addr string) core.Scripter {
-				s, end := c.Dial(t, addr)
-				t.Cleanup(end)
-				return s
-			}, nil)
-		})
+	runSuite(t, rueidis.ClientOption{})
+}
+
+func TestConformanceWithRESP2(t *testing.T) {
+	skipIfShort(t)
+	runSuite(t, rueidis.ClientOption{AlwaysRESP2: true, DisableCache: true, AlwaysPipelining: true})
+}
+
+func TestConformanceWithoutAutoPipelining(t *testing.T) {
+	skipIfShort(t)
+	runSuite(t, rueidis.ClientOption{DisableAutoPipelining: true})
+}
+
+func runSuite(t *testing.T, opts rueidis.ClientOption) {
+	t.Parallel()
+	conformance.Run(t, conformance.Addrs(t), func(t *testing.T, addr string) core.Scripter {
+		return adapter.New(newClient(t, addr, opts))
+	}, nil)
+}
+
+func newClient(t *testing.T, addr string, opts rueidis.ClientOption) rueidis.Client {
+	opts.InitAddress = []string{addr}
+	client, err := rueidis.NewClient(opts)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(client.Close)
+	return client
+}
+
+func skipIfShort(t *testing.T) {
+	if testing.Short() {
+		t.Skip("-short tests only a client with the default options")
 	}
 }

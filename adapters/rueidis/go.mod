@@ -1,12 +1,12 @@
 module github.com/redlatch/redlatch/adapters/rueidis
 
-go 1.25.0
+go 1.23.0
 
 require (
-	github.com/redis/rueidis v1.0.79
+	github.com/redis/rueidis v1.0.59 // the oldest supported version
 	github.com/redlatch/redlatch v0.0.0
 )
 
-require golang.org/x/sys v0.47.0 // indirect
+require golang.org/x/sys v0.31.0 // indirect
 
 replace github.com/redlatch/redlatch => ../..

@@ -42,31 +42,40 @@ func (s *Scripter) Eval(ctx context.Context, source string, keys, args []string)
 
 // Route implements [core.Pipeliner]. A cluster client does not reveal which server has a key. It then gets
 // the calls one by one, and pipelines them by itself.
-func (s *Scripter) Route(string) (server string, ok bool) {
-	return "", s.client.Mode() != rueidis.ClientModeCluster
-}
+func (s *Scripter) Route(string) (server string, ok bool) { return "", !s.isCluster() }
+
+func (s *Scripter) isCluster() bool { return s.client.Mode() == rueidis.ClientModeCluster }
 
 // Pipeline implements [core.Pipeliner].
 //
-// It hides the context's deadline from the client, which would close the connection when that passes, and
-// with it fail the application's own commands. The client's ConnWriteTimeout ends the call instead.
+// A call that has started does not end with its context. The client would close the connection, and so fail
+// the application's own commands. Its ConnWriteTimeout ends the call instead.
 func (s *Scripter) Pipeline(ctx context.Context, calls []core.Call) ([]any, error) {
-	return decode(s.client.DoMulti(context.WithoutCancel(ctx), s.commands(calls)...))
+	if err := ctx.Err(); err != nil {
+		return nil, err
+	}
+	results := s.client.DoMulti(context.WithoutCancel(ctx), s.commands(calls)...)
+	return s.decode(ctx, calls, results)
 }
 
 // PipelineAndWait implements [core.ReplicaWaiter]. It uses a dedicated connection, since WAIT would block
 // every command on a shared one.
-func (s *Scripter) PipelineAndWait(ctx context.Context, calls []core.Call, replicas int, timeout time.Duration) ([]any, int, error) {
+func (s *Scripter) PipelineAndWait(
+	ctx context.Context, calls []core.Call, replicas int, timeout time.Duration,
+) ([]any, int, error) {
 	conn, release := s.client.Dedicate()
 	defer release()
 
 	wait := conn.B().Wait().Numreplicas(int64(replicas)).Timeout(timeout.Milliseconds()).Build()
 	results := conn.DoMulti(ctx, append(s.commands(calls), wait)...)
-	replies, err := decode(results[:len(calls)])
+	replies, err := s.decode(ctx, calls, results)
 	if err != nil {
 		return nil, 0, err
 	}
-	acknowledged, err := results[len(calls)].AsInt64()
+
+	replies, waitReply := replies[:len(calls)], replies[len(calls)]
+	acknowledged, _ := waitReply.(int64)
+	err, _ = waitReply.(error)
 	return replies, int(acknowledged), err
 }
 
@@ -83,35 +92,51 @@ func (s *Scripter) commands(calls []core.Call) []rueidis.Completed {
 	return cmds
 }
 
-func decode(results []rueidis.RedisResult) ([]any, error) {
+func (s *Scripter) decode(ctx context.Context, calls []core.Call, results []rueidis.RedisResult) ([]any, error) {
 	replies := make([]any, len(results))
 	for i, result := range results {
-		if err := result.NonRedisError(); errors.Is(err, rueidis.ErrClosing) {
-			return nil, fmt.Errorf("%w: %w", core.ErrClosed, err)
-		} else if err != nil {
+		if err := result.NonRedisError(); err != nil {
+			if errors.Is(err, rueidis.ErrClosing) && s.isClosed(ctx, calls[0].Keys[0]) {
+				err = fmt.Errorf("%w: %w", core.ErrClosed, err)
+			}
 			return nil, err
 		}
 
 		reply, err := result.ToAny()
 		if err != nil && !rueidis.IsRedisNil(err) {
-			reply = errorReply(result, err)
+			reply = s.errorReply(result, err)
 		}
 		replies[i] = reply
 	}
 	return replies, nil
 }
 
-func errorReply(result rueidis.RedisResult, err error) error {
+func (s *Scripter) errorReply(result rueidis.RedisResult, err error) error {
 	message, _ := result.ToMessage()
 	text, _ := message.ToString()
 	switch {
 	case strings.HasPrefix(text, "NOSCRIPT "):
 		return fmt.Errorf("%w: %w", core.ErrNoScript, err)
+	case strings.HasPrefix(text, "MOVED ") && s.isCluster():
+		// A dedicated connection does not follow redirects, but makes the client reload its slot map.
+		return fmt.Errorf("TRYAGAIN the client's slot map is out of date: %w", err)
 	case strings.HasPrefix(text, "ERR "):
 		return fmt.Errorf("ERR %w", err) // the client removes this code
 	default:
 		return err
 	}
+}
+
+// isClosed reports whether the application has closed the client. The client also returns ErrClosing for
+// connections that it has closed itself during a failover, but then it retries read-only commands until the
+// failover is over.
+func (s *Scripter) isClosed(ctx context.Context, key string) bool {
+	probeCtx, cancel := context.WithCancel(context.Background()) // a deadline would cut the retries short
+	defer cancel()
+	defer context.AfterFunc(ctx, cancel)()
+
+	err := s.client.Do(probeCtx, s.client.B().Exists().Key(key).Build()).Error()
+	return errors.Is(err, rueidis.ErrClosing) && probeCtx.Err() == nil
 }
 
 // Check implements [core.Checker].

@@ -5,21 +5,46 @@ package valkeygo_test
 import (
 	"testing"
 
-	"github.com/redlatch/redlatch/adapters/internal/adaptertest"
+	"github.com/valkey-io/valkey-go"
+
+	adapter "github.com/redlatch/redlatch/adapters/valkeygo"
 	"github.com/redlatch/redlatch/conformance"
 	"github.com/redlatch/redlatch/core"
 )
 
 func TestConformance(t *testing.T) {
-	addrs := conformance.Addrs(t)
-	for _, c := range adaptertest.Wanted(configurations) {
-		t.Run(c.Name, func(t *testing.T) {
-			t.Parallel() // they mostly wait
-			conformance.Run(t, addrs, func(t *testing.T, addr string) core.Scripter {
-				s, end := c.Dial(t, addr)
-				t.Cleanup(end)
-				return s
-			}, nil)
-		})
+	runSuite(t, valkey.ClientOption{})
+}
+
+func TestConformanceWithRESP2(t *testing.T) {
+	skipIfShort(t)
+	runSuite(t, valkey.ClientOption{AlwaysRESP2: true, DisableCache: true, AlwaysPipelining: true})
+}
+
+func TestConformanceWithoutAutoPipelining(t *testing.T) {
+	skipIfShort(t)
+	runSuite(t, valkey.ClientOption{DisableAutoPipelining: true})
+}
+
+func runSuite(t *testing.T, opts valkey.ClientOption) {
+	t.Parallel()
+	conformance.Run(t, conformance.Addrs(t), func(t *testing.T, addr string) core.Scripter {
+		return adapter.New(newClient(t, addr, opts))
+	}, nil)
+}
+
+func newClient(t *testing.T, addr string, opts valkey.ClientOption) valkey.Client {
+	opts.InitAddress = []string{addr}
+	client, err := valkey.NewClient(opts)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(client.Close)
+	return client
+}
+
+func skipIfShort(t *testing.T) {
+	if testing.Short() {
+		t.Skip("-short tests only a client with the default options")
 	}
 }

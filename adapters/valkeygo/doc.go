@@ -2,6 +2,9 @@
 
 // Package valkeygo binds a valkey-go client to redlatch.
 //
+// The client's module is github.com/valkey-io/valkey-go. The module once published as
+// github.com/rueian/valkey-go moved there, and the old path is no longer served.
+//
 //	client, err := valkey.NewClient(valkey.ClientOption{
 //		InitAddress:      []string{"localhost:6379"},
 //		AlwaysPipelining: true, // calls share a connection

@@ -1,12 +1,12 @@
 module github.com/redlatch/redlatch/adapters/valkeygo
 
-go 1.26.0
+go 1.23.0
 
 require (
 	github.com/redlatch/redlatch v0.0.0
-	github.com/valkey-io/valkey-go v1.0.80
+	github.com/valkey-io/valkey-go v1.0.67 // the oldest supported version
 )
 
-require golang.org/x/sys v0.50.0 // indirect
+require golang.org/x/sys v0.31.0 // indirect
 
 replace github.com/redlatch/redlatch => ../..

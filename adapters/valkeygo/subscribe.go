@@ -6,6 +6,7 @@ import (
 	"cmp"
 	"context"
 	"io"
+	"sync"
 
 	"github.com/valkey-io/valkey-go"
 )
@@ -17,11 +18,25 @@ func (s *Scripter) Subscribe(ctx context.Context, channel string, ready func(), 
 	defer release()
 	defer conn.Close() // no message may reach the connection's next user
 
+	// The client calls hooks on its own goroutine, which may still be running when the connection is closed.
+	var mu sync.Mutex
+	returned := false
+	unlessReturned := func(callback func()) {
+		mu.Lock()
+		defer mu.Unlock()
+		if !returned {
+			callback()
+		}
+	}
+	defer unlessReturned(func() { returned = true })
+
 	ended := conn.SetPubSubHooks(valkey.PubSubHooks{
-		OnMessage: func(m valkey.PubSubMessage) { deliver(m.Message) },
+		OnMessage: func(m valkey.PubSubMessage) {
+			unlessReturned(func() { deliver(m.Message) })
+		},
 		OnSubscription: func(sub valkey.PubSubSubscription) {
 			if sub.Kind == "subscribe" {
-				ready()
+				unlessReturned(ready)
 			}
 		},
 	})

@@ -5,114 +5,82 @@ package valkeygo_test
 import (
 	"context"
 	"errors"
-	"os"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
-	client "github.com/valkey-io/valkey-go"
+	"github.com/valkey-io/valkey-go"
 
-	"github.com/redlatch/redlatch/adapters/internal/adaptertest"
-	"github.com/redlatch/redlatch/adapters/valkeygo"
+	"github.com/redlatch/redlatch"
+	adapter "github.com/redlatch/redlatch/adapters/valkeygo"
+	"github.com/redlatch/redlatch/conformance"
 	"github.com/redlatch/redlatch/core"
 	"github.com/redlatch/redlatch/internal/proxy"
 )
 
-// The client configurations that change what the adapter sees.
-var configurations = []adaptertest.Configuration{
-	{Name: "default", Dial: dial(func(o *client.ClientOption) {})},
-	{Name: "no auto-pipelining", Dial: dial(func(o *client.ClientOption) { o.DisableAutoPipelining = true })},
-	{Name: "always pipelining", Dial: dial(func(o *client.ClientOption) { o.AlwaysPipelining, o.ConnWriteTimeout = true, 0 })},
-	{Name: "no caching", Dial: dial(func(o *client.ClientOption) { o.DisableCache = true })},
-	{Name: "RESP2", Dial: dial(func(o *client.ClientOption) { o.DisableCache, o.AlwaysRESP2 = true, true })},
+var ctx = context.Background()
+
+// A failingOver client sends pipelines on a connection that has been closed, as happens during a failover.
+type failingOver struct {
+	valkey.Client
+	closed valkey.Client
 }
 
-func dial(change func(o *client.ClientOption)) func(testing.TB, string) (adaptertest.Node, func()) {
-	return func(t testing.TB, addr string) (adaptertest.Node, func()) {
-		// ForceSingleClient: with it a client comes back although nobody listens.
-		o := client.ClientOption{InitAddress: []string{addr}, ForceSingleClient: true, ConnWriteTimeout: adaptertest.Timeout}
-		o.Dialer.Timeout = adaptertest.Timeout
-		change(&o)
-		if os.Getenv("REDLATCH_KIND") == "embedded" {
-			o.DisableCache = true // miniredis has no client-side caching
+func (c *failingOver) DoMulti(ctx context.Context, cmds ...valkey.Completed) []valkey.ValkeyResult {
+	return c.closed.DoMulti(ctx, cmds...)
+}
+
+func TestCheckRejectsNilClients(t *testing.T) {
+	for _, client := range []valkey.Client{nil, (*failingOver)(nil)} {
+		if _, err := redlatch.New(nil, adapter.New(client)); !errors.Is(err, redlatch.ErrInvalid) {
+			t.Errorf("New(%#v) = %v, want ErrInvalid", client, err)
 		}
-		c, _ := client.NewClient(o)
-		s := valkeygo.New(c)
-		if err := s.Check(); err != nil {
-			t.Fatal(err)
-		}
-		return s, c.Close
 	}
 }
 
-// A wrapper is a client as hooks and tracing make them.
-type wrapper struct{ client.Client }
+func TestConnectionClosedByAFailoverIsNotAClosedClient(t *testing.T) {
+	addr := conformance.Addrs(t)[0]
+	client := &failingOver{newClient(t, addr, valkey.ClientOption{}), newClient(t, addr, valkey.ClientOption{})}
+	client.closed.Close()
 
-func TestCheck(t *testing.T) {
-	c, _ := client.NewClient(client.ClientOption{InitAddress: []string{"127.0.0.1:1"}, ForceSingleClient: true})
-	t.Cleanup(c.Close)
-	for _, tt := range []struct {
-		name   string
-		client client.Client
-		want   string // in the error; "" for none
-	}{
-		{"nil", nil, "nil"},
-		{"typed nil", (*wrapper)(nil), "nil"},
-		{"wrapped", &wrapper{c}, ""},
-		{"standalone", c, ""},
-	} {
-		t.Run(tt.name, func(t *testing.T) {
-			err := valkeygo.New(tt.client).Check()
-			switch {
-			case tt.want == "" && err != nil:
-				t.Errorf("got %v, want no error", err)
-			case tt.want != "" && (!errors.Is(err, core.ErrInvalid) || !strings.Contains(err.Error(), tt.want)):
-				t.Errorf("got %v, want an ErrInvalid that says %q", err, tt.want)
-			}
-		})
+	_, err := adapter.New(client).Eval(ctx, "return 1", []string{"k"}, nil)
+	if !errors.Is(err, valkey.ErrClosing) || errors.Is(err, core.ErrClosed) {
+		t.Errorf("Eval() = %v, want ErrClosing without core.ErrClosed", err)
 	}
 }
 
-// A server that hangs gets few new connections, however many call: it is not the old ones that
-// are to blame.
-func TestHungServer(t *testing.T) {
-	p := adaptertest.NewProxy(t)
-	s, end := configurations[0].Dial(t, p.Addr())
-	defer end()
-	if _, err := s.Eval(t.Context(), `return {1}`, []string{"k"}, nil); err != nil {
+func TestWrongPasswordIsAPermanentFailure(t *testing.T) {
+	var credentials valkey.AuthCredentials
+	client := newClient(t, conformance.Addrs(t)[0], valkey.ClientOption{
+		AuthCredentialsFn: func(valkey.AuthCredentialsContext) (valkey.AuthCredentials, error) { return credentials, nil },
+	})
+	credentials = valkey.AuthCredentials{Username: "unknown", Password: "wrong"}
+
+	// NewClient has already connected, but a dedicated connection has to authenticate again.
+	call := core.Call{Command: "EVAL", Script: "return 1", Keys: []string{"k"}}
+	_, _, err := adapter.New(client).PipelineAndWait(ctx, []core.Call{call}, 0, time.Second)
+	if err == nil || (&core.NodeError{Err: err}).Temporary() || !strings.Contains(err.Error(), "WRONGPASS") {
+		t.Errorf("PipelineAndWait() = %v, want a permanent failure with WRONGPASS", err)
+	}
+}
+
+func TestDeadlineDoesNotCloseTheSharedConnection(t *testing.T) {
+	p, err := proxy.Start(conformance.Addrs(t)[0])
+	if err != nil {
 		t.Fatal(err)
 	}
-	p.Stall(proxy.Both)
+	t.Cleanup(p.Close)
+	client := newClient(t, p.Addr(), valkey.ClientOption{PipelineMultiplex: -1}) // one connection
 	before := p.Stats().Accepted
-	for _, callers := range []int{1, 100} {
-		ctx, cancel := context.WithTimeout(t.Context(), 200*time.Millisecond)
-		defer cancel()
-		var calls sync.WaitGroup
-		for range callers {
-			calls.Go(func() {
-				if _, err := s.Eval(ctx, `return {1}`, []string{"k"}, nil); err == nil {
-					t.Error("got an answer of a server that hangs")
-				}
-			})
-		}
-		calls.Wait()
-	}
-	if n := p.Stats().Accepted - before; n > 10 {
-		t.Errorf("101 calls made %d connections to a server that hangs, want few", n)
+
+	p.Delay(400 * time.Millisecond)
+	shortCtx, cancel := context.WithTimeout(ctx, 200*time.Millisecond)
+	defer cancel()
+	_, _ = adapter.New(client).Eval(shortCtx, "return 1", []string{"k"}, nil)
+	p.Delay(0)
+
+	err = client.Do(ctx, client.B().Ping().Build()).Error()
+	if reconnects := p.Stats().Accepted - before; err != nil || reconnects != 0 {
+		t.Errorf("the application's next command returned %v after %d reconnects", err, reconnects)
 	}
 }
-
-var suite = adaptertest.Suite{Configurations: configurations, IsReply: isReply, IsClosed: isClosed}
-
-func TestAdapter(t *testing.T) { suite.Run(t) }
-
-func BenchmarkEvalSha(b *testing.B) { suite.BenchmarkEvalSha(b) }
-
-// isReply says whether err is the client's type for an error reply.
-func isReply(err error) bool {
-	var reply *client.ValkeyError
-	return errors.As(err, &reply)
-}
-
-func isClosed(err error) bool { return errors.Is(err, client.ErrClosing) }

@@ -1,0 +1,168 @@
+package conformance
+
+import (
+	"bytes"
+	"fmt"
+	"regexp"
+	"runtime"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/redlatch/redlatch/core"
+)
+
+// A bug breaks an adapter that would otherwise pass.
+type bug func(a *adapter)
+
+// bugs has at least one entry for each case of the suite. The case must fail with a message that matches want.
+var bugs = []struct {
+	caseName string
+	bug      bug
+	want     string
+}{
+	{"Scripter/SendsOneCommand", sendsTwice, "the server received"},
+	{"Scripter/ReachesThePrimary", prefixesKeysInPipelines, "want 2"},
+	{"Scripter/ConcurrentCalls", sharesOneReplyVariable, "concurrent calls"},
+	{"Scripter/BinaryData", trimsArguments, "redis.sha1hex"},
+	{"Scripter/SlicesAreNotModified", appendsToKeys, "changed the slices"},
+	{"Scripter/ReplyTypes", returnsInts, `\(int\)`},
+	{"Scripter/RepliesAreNotReused", reusesArrays, "an earlier reply"},
+	{"Scripter/ErrorReplies", stripsErrorCode, `want "ERR something is wrong"`},
+	{"Scripter/ErrorReplies", findsNoScriptAnywhere, "mistaken for another error"},
+	{"Scripter/NetworkErrors", flattensErrors, "want io.EOF"},
+	{"Scripter/NetworkErrors", reportsFailuresAsClosed, "no core.ErrClosed"},
+	{"Scripter/NoScript", doesNotTranslateErrors, "script not cached"},
+	{"Scripter/ClosedClient", doesNotTranslateErrors, "on a closed client"},
+	{"Scripter/ExhaustedPool", refusesConcurrentCalls, "too many connections"},
+	{"Scripter/PassesTheContext", ignoresContext, "never used its context"},
+	{"Scripter/HungServer", ignoresContext, "had not returned"},
+
+	{"Pipeliner/RouteNamesTheServer", routesByKey, "for a client with one server"},
+	{"Pipeliner/RouteDoesNotBlock", contactsTheServerForHints, "Route blocked"},
+	{"Pipeliner/RepliesInOrder", reversesReplies, "reply 0"},
+	{"Pipeliner/OneRoundTrip", sendsCallsOneByOne, "separate writes"},
+	{"Pipeliner/BrokenConnection", sendsCallsOneByOne, "and no error"},
+
+	{"ReplicaWaiter/SameConnection", waitsOnAnotherConnection, "no connection carried"},
+	{"ReplicaWaiter/CountsReplicas", inventsAcknowledgements, "reported 1000 acknowledgements"},
+	{"ReplicaWaiter/RejectedWait", dropsRepliesIfWaitFails, "the replies of the calls"},
+	{"ReplicaWaiter/OtherCallsProceed", sharesOneConnection, "as long as WAIT"},
+
+	{"Refresher/DoesNotBlock", contactsTheServerForHints, "Refresh blocked"},
+	{"Checker/AcceptsWithoutContact", contactsTheServerForHints, "Check blocked"},
+	{"Addresser/NamesTheServer", reportsDefaultAddr, `got "localhost:6379"`},
+
+	{"Subscriber/ReadyAfterConfirmation", isReadyAtOnce, "before the server's confirmation"},
+	{"Subscriber/DeliversInOrder", deliversInGoroutines, "at the same time|message . is"},
+	{"Subscriber/OwnConnection", sharesTheSubscriptionsConnection, "also carried"},
+	{"Subscriber/EndsWithItsContext", returnsNilWhenCanceled, "returned nil"},
+	{"Subscriber/EndsWithItsContext", abandonsTheSubscription, "after Subscribe had returned"},
+	{"Subscriber/LeavesNothingBehind", abandonsTheSubscription, "no subscribers"},
+	{"Subscriber/LeavesNothingBehind", leaksAGoroutine, "goroutines to end"},
+	{"Subscriber/DoesNotReconnect", reconnects, "Subscribe to return"},
+
+	{"Locks/Mutex", usesPrivateKeys, "under contention"},
+	{"Locks/RWMutex", usesPrivateKeys, "too many holders"},
+	{"Locks/Semaphore", usesPrivateKeys, "too many holders"},
+	{"Locks/SeveralPermits", usesPrivateKeys, "while the lock was held"},
+	{"Locks/HandOver", dropsMessages, "the waiter to get the lock"},
+	{"Locks/Owned", usesPrivateKeys, "while it is held"},
+	{"Locks/MinReplicas", inventsAcknowledgements, "want NOREPLICAS"},
+	{"Locks/FixedTTL", fakesScript("setttl.lua"), "shorter"},
+	{"Locks/ExpiryPerLock", usesPrivateKeys, "two holders"},
+	{"Locks/MinimumHold", usesPrivateKeys, "within the minimum hold time"},
+	{"Locks/Extension", fakesScript("extend.lua"), "while it is held"},
+
+	{"Faults/CanceledInFlight", fakesScript("release.lua"), "locking"},
+	{"Faults/LostReply", flattensErrors, "locking"},
+	{"Faults/DuplicateRequests", usesPrivateKeys, "while it is held"},
+	{"Faults/FlushedScriptCache", assumesScriptsStayCached, "Confirm after SCRIPT FLUSH"},
+	{"Faults/ClosedConnections", flattensErrors, "EOF"},
+	{"Faults/HungMinority", sharesOneConnectionAcrossNodes(), "locking"},
+	{"Faults/StallLeavesThePoolAlone", replacesItsClientAfterAnError, "an idle connection was closed"},
+	{"Faults/SilentSubscription", ignoresContext, "subscribe again"},
+	{"Faults/DroppedConnections", sharesOneConnection, "an extension after"},
+}
+
+func TestEveryCaseHasABug(t *testing.T) {
+	covered := map[string]bool{}
+	for _, b := range bugs {
+		covered[b.caseName] = true
+	}
+	for _, c := range allCases {
+		if !covered[c.name] {
+			t.Errorf("no bug makes %s fail", c.name)
+		}
+	}
+}
+
+func TestCasesFailOnBrokenAdapters(t *testing.T) {
+	addrs := Addrs(t)
+	var wg sync.WaitGroup
+	defer wg.Wait()
+
+	for _, b := range bugs {
+		c := allCases[slices.IndexFunc(allCases, func(c testCase) bool { return c.name == b.caseName })]
+		s := suite{addrs: addrs[:1], opts: Options{MaxOverrun: time.Second}, timeout: 10 * time.Second}
+		if c.name == "Faults/HungMinority" {
+			s.addrs = addrs
+		}
+		s.dial = func(t *testing.T, addr string) core.Scripter {
+			a := newAdapter(t, addr)
+			b.bug(a)
+			return a
+		}
+
+		wg.Add(1)
+		go func() {
+			defer wg.Done()
+			t.Run(c.name, func(t *testing.T) {
+				output := capture(t, func(report testing.TB) { s.run(t, report, c) })
+				if !regexp.MustCompile(b.want).MatchString(output) || !strings.Contains(output, c.rule) {
+					t.Errorf("want a failure that matches %q and the rule; got:\n%s", b.want, output)
+				}
+			})
+		}()
+	}
+}
+
+// A recorder keeps failures from reaching the test that it wraps.
+type recorder struct {
+	testing.TB
+	output bytes.Buffer
+	failed bool
+}
+
+// capture calls f, and returns the failures that it has reported.
+func capture(t *testing.T, f func(testing.TB)) string {
+	r := &recorder{TB: t}
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		f(r)
+	}()
+	<-done
+
+	if t.Skipped() {
+		t.SkipNow()
+	}
+	return r.output.String()
+}
+
+func (r *recorder) Failed() bool                    { return r.failed }
+func (r *recorder) Logf(format string, args ...any) { fmt.Fprintf(&r.output, format+"\n", args...) }
+func (r *recorder) Error(args ...any)               { r.Errorf("%s", fmt.Sprint(args...)) }
+func (r *recorder) Fatal(args ...any)               { r.Fatalf("%s", fmt.Sprint(args...)) }
+
+func (r *recorder) Errorf(format string, args ...any) {
+	r.failed = true
+	r.Logf(format, args...)
+}
+
+func (r *recorder) Fatalf(format string, args ...any) {
+	r.Errorf(format, args...)
+	runtime.Goexit()
+}

@@ -1,0 +1,437 @@
+package conformance
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/redlatch/redlatch/conformance/internal/example"
+	"github.com/redlatch/redlatch/core"
+	"github.com/redlatch/redlatch/internal/backoff"
+	"github.com/redlatch/redlatch/internal/random"
+)
+
+type (
+	evalFunc      func(ctx context.Context, call core.Call) (any, error)
+	pipelineFunc  func(ctx context.Context, calls []core.Call) ([]any, error)
+	waitFunc      func(ctx context.Context, calls []core.Call, replicas int, timeout time.Duration) ([]any, int, error)
+	subscribeFunc func(ctx context.Context, channel string, ready func(), deliver func(string)) error
+)
+
+// An adapter implements every interface with functions that a bug can replace.
+type adapter struct {
+	t        *testing.T
+	addr     string
+	correct  example.FullScripter
+	lifetime context.Context // ends with the test, and so does anything that a bug leaves behind
+
+	eval       evalFunc
+	pipeline   pipelineFunc
+	wait       waitFunc
+	subscribe  subscribeFunc
+	route      func(key string) string
+	beforeHint func() // runs in Route, Refresh, Check and Addr
+}
+
+func newAdapter(t *testing.T, addr string) *adapter {
+	client := example.NewClient(addr)
+	t.Cleanup(client.Close)
+	lifetime, cancel := context.WithCancel(context.Background())
+	t.Cleanup(cancel)
+
+	correct := example.FullScripter{Scripter: example.Scripter{Client: client}}
+	return &adapter{
+		t: t, addr: addr, correct: correct, lifetime: lifetime,
+
+		eval:       func(ctx context.Context, call core.Call) (any, error) { return send(ctx, correct, call) },
+		pipeline:   correct.Pipeline,
+		wait:       correct.PipelineAndWait,
+		subscribe:  correct.Subscribe,
+		route:      func(string) string { return "" },
+		beforeHint: func() {},
+	}
+}
+
+func (a *adapter) EvalSha(ctx context.Context, sha1 string, keys, args []string) (any, error) {
+	return a.eval(ctx, core.Call{Command: "EVALSHA", Script: sha1, Keys: keys, Args: args})
+}
+
+func (a *adapter) Eval(ctx context.Context, source string, keys, args []string) (any, error) {
+	return a.eval(ctx, core.Call{Command: "EVAL", Script: source, Keys: keys, Args: args})
+}
+
+func (a *adapter) Pipeline(ctx context.Context, calls []core.Call) ([]any, error) {
+	return a.pipeline(ctx, calls)
+}
+
+func (a *adapter) PipelineAndWait(ctx context.Context, calls []core.Call, n int, d time.Duration) ([]any, int, error) {
+	return a.wait(ctx, calls, n, d)
+}
+
+func (a *adapter) Subscribe(ctx context.Context, channel string, ready func(), deliver func(string)) error {
+	return a.subscribe(ctx, channel, ready, deliver)
+}
+
+func (a *adapter) Route(key string) (string, bool) { a.beforeHint(); return a.route(key), true }
+func (a *adapter) Refresh()                        { a.beforeHint() }
+func (a *adapter) Check() error                    { a.beforeHint(); return nil }
+func (a *adapter) Addr() string                    { a.beforeHint(); return a.addr }
+
+// interceptCalls makes f handle every call of Eval, EvalSha and Pipeline. It may use next to send a call.
+func (a *adapter) interceptCalls(f func(ctx context.Context, call core.Call, next evalFunc) (any, error)) {
+	next := a.eval
+	a.eval = func(ctx context.Context, call core.Call) (any, error) { return f(ctx, call, next) }
+	a.pipeline = func(ctx context.Context, calls []core.Call) (replies []any, err error) {
+		for _, call := range calls {
+			reply, err := a.eval(ctx, call)
+			if errors.Is(err, core.ErrNoScript) {
+				reply = err
+			} else if err != nil {
+				return nil, err
+			}
+			replies = append(replies, reply)
+		}
+		return replies, nil
+	}
+}
+
+func (a *adapter) changeCalls(change func(*core.Call)) {
+	a.interceptCalls(func(ctx context.Context, call core.Call, next evalFunc) (any, error) {
+		call.Keys, call.Args = slices.Clone(call.Keys), slices.Clone(call.Args)
+		change(&call)
+		return next(ctx, call)
+	})
+}
+
+func (a *adapter) changeReplies(change func(any) any) {
+	a.interceptCalls(func(ctx context.Context, call core.Call, next evalFunc) (any, error) {
+		reply, err := next(ctx, call)
+		return change(reply), err
+	})
+}
+
+func (a *adapter) changeErrors(change func(error) error) {
+	a.interceptCalls(func(ctx context.Context, call core.Call, next evalFunc) (any, error) {
+		reply, err := next(ctx, call)
+		if err != nil {
+			err = change(err)
+		}
+		return reply, err
+	})
+}
+
+// Bugs in sending calls.
+
+func sendsTwice(a *adapter) {
+	a.interceptCalls(func(ctx context.Context, call core.Call, next evalFunc) (any, error) {
+		_, _ = next(ctx, call)
+		return next(ctx, call)
+	})
+}
+
+func usesPrivateKeys(a *adapter) {
+	namespace := random.Hex()
+	a.changeCalls(func(call *core.Call) {
+		for i := range call.Keys {
+			call.Keys[i] += namespace
+		}
+	})
+}
+
+func prefixesKeysInPipelines(a *adapter) {
+	eval := a.eval
+	usesPrivateKeys(a)
+	prefixed := a.eval
+	a.eval = eval
+	a.pipeline = func(ctx context.Context, calls []core.Call) ([]any, error) {
+		reply, err := prefixed(ctx, calls[0])
+		return []any{reply}, err
+	}
+}
+
+func trimsArguments(a *adapter) {
+	a.changeCalls(func(call *core.Call) {
+		for i, arg := range call.Args {
+			call.Args[i] = strings.TrimSpace(arg)
+		}
+	})
+}
+
+func appendsToKeys(a *adapter) {
+	a.interceptCalls(func(ctx context.Context, call core.Call, next evalFunc) (any, error) {
+		words := append(call.Keys, call.Args...)
+		call.Args = words[len(call.Keys):]
+		return next(ctx, call)
+	})
+}
+
+func ignoresContext(a *adapter) {
+	a.interceptCalls(func(_ context.Context, call core.Call, next evalFunc) (any, error) { return next(a.lifetime, call) })
+	a.subscribe = func(_ context.Context, channel string, ready func(), deliver func(string)) error {
+		return a.correct.Subscribe(a.lifetime, channel, ready, deliver)
+	}
+}
+
+// fakesScript reports success for the named script without running it.
+func fakesScript(name string) bug {
+	return func(a *adapter) {
+		a.interceptCalls(func(ctx context.Context, call core.Call, next evalFunc) (any, error) {
+			switch {
+			case call.Command == "EVALSHA":
+				return nil, core.ErrNoScript // only the source shows which script it is
+			case strings.Contains(call.Script, "-- "+name+":"):
+				return int64(1), nil
+			default:
+				return next(ctx, call)
+			}
+		})
+	}
+}
+
+func assumesScriptsStayCached(a *adapter) {
+	var loaded sync.Map
+	a.interceptCalls(func(ctx context.Context, call core.Call, next evalFunc) (any, error) {
+		if call.Command == "EVALSHA" {
+			if _, ok := loaded.Load(call.Script); !ok {
+				return nil, core.ErrNoScript
+			}
+		} else if _, ok := loaded.LoadOrStore(byDigest(call).Script, true); ok {
+			call = byDigest(call)
+		}
+		return next(ctx, call)
+	})
+}
+
+// Bugs in the use of connections.
+
+func refusesConcurrentCalls(a *adapter) {
+	var mu sync.Mutex
+	a.interceptCalls(func(ctx context.Context, call core.Call, next evalFunc) (any, error) {
+		if !mu.TryLock() {
+			return nil, errors.New("too many connections")
+		}
+		defer mu.Unlock()
+		return next(ctx, call)
+	})
+}
+
+func sharesOneConnection(a *adapter) { serialize(a, new(sync.Mutex)) }
+
+func sharesOneConnectionAcrossNodes() bug {
+	var mu sync.Mutex
+	return func(a *adapter) { serialize(a, &mu) }
+}
+
+func serialize(a *adapter, mu *sync.Mutex) {
+	a.interceptCalls(func(_ context.Context, call core.Call, next evalFunc) (any, error) {
+		mu.Lock()
+		defer mu.Unlock()
+		return next(a.lifetime, call)
+	})
+	a.wait = func(ctx context.Context, calls []core.Call, n int, d time.Duration) ([]any, int, error) {
+		mu.Lock()
+		defer mu.Unlock()
+		return a.correct.PipelineAndWait(ctx, calls, n, d)
+	}
+}
+
+func replacesItsClientAfterAnError(a *adapter) {
+	var replaced atomic.Bool
+	spare := newAdapter(a.t, a.addr)
+	a.interceptCalls(func(ctx context.Context, call core.Call, next evalFunc) (any, error) {
+		if replaced.Load() {
+			return spare.eval(ctx, call)
+		}
+		reply, err := next(ctx, call)
+		if err != nil && ctx.Err() != nil {
+			replaced.Store(true)
+			a.correct.Client.Close()
+		}
+		return reply, err
+	})
+}
+
+// Bugs in replies and errors.
+
+func sharesOneReplyVariable(a *adapter) {
+	var last atomic.Pointer[any]
+	a.changeReplies(func(reply any) any {
+		last.Store(&reply)
+		time.Sleep(time.Millisecond)
+		return *last.Load()
+	})
+}
+
+func returnsInts(a *adapter) {
+	a.changeReplies(func(reply any) any {
+		if n, ok := reply.(int64); ok {
+			return int(n)
+		}
+		return reply
+	})
+}
+
+func reusesArrays(a *adapter) {
+	var buffer []any
+	a.changeReplies(func(reply any) any {
+		buffer = append(buffer[:0], reply.([]any)...)
+		return buffer
+	})
+}
+
+func stripsErrorCode(a *adapter) {
+	a.changeErrors(func(err error) error { return errors.New(strings.TrimPrefix(err.Error(), "ERR ")) })
+}
+
+func findsNoScriptAnywhere(a *adapter) {
+	a.changeErrors(func(err error) error {
+		if strings.Contains(err.Error(), "NOSCRIPT") {
+			return fmt.Errorf("%w: %w", core.ErrNoScript, err)
+		}
+		return err
+	})
+}
+
+func flattensErrors(a *adapter) {
+	a.changeErrors(func(err error) error {
+		if errors.Is(err, core.ErrNoScript) {
+			return err
+		}
+		return fmt.Errorf("adapter: %s", err.Error())
+	})
+}
+
+func reportsFailuresAsClosed(a *adapter) {
+	a.changeErrors(func(err error) error { return fmt.Errorf("%w: %w", core.ErrClosed, err) })
+}
+
+func doesNotTranslateErrors(a *adapter) {
+	a.changeErrors(func(err error) error { return errors.New(err.Error()) })
+}
+
+// Bugs in the optional methods.
+
+func routesByKey(a *adapter) { a.route = func(key string) string { return key } }
+
+func reportsDefaultAddr(a *adapter) { a.addr = "localhost:6379" }
+
+func contactsTheServerForHints(a *adapter) {
+	a.beforeHint = func() { _, _ = a.correct.Client.Do(a.lifetime, []string{"PING"}) }
+}
+
+func reversesReplies(a *adapter) {
+	a.pipeline = func(ctx context.Context, calls []core.Call) ([]any, error) {
+		replies, err := a.correct.Pipeline(ctx, calls)
+		slices.Reverse(replies)
+		return replies, err
+	}
+}
+
+func sendsCallsOneByOne(a *adapter) {
+	a.pipeline = func(ctx context.Context, calls []core.Call) (replies []any, _ error) {
+		for _, call := range calls {
+			reply, err := a.eval(ctx, call)
+			if err != nil {
+				reply = err
+			}
+			replies = append(replies, reply)
+		}
+		return replies, nil
+	}
+}
+
+func waitsOnAnotherConnection(a *adapter) {
+	other := newAdapter(a.t, a.addr)
+	a.wait = func(ctx context.Context, calls []core.Call, n int, d time.Duration) ([]any, int, error) {
+		replies, err := a.pipeline(ctx, calls)
+		_, acknowledged, waitErr := other.wait(ctx, nil, n, d)
+		return replies, acknowledged, errors.Join(err, waitErr)
+	}
+}
+
+func inventsAcknowledgements(a *adapter) {
+	a.wait = func(ctx context.Context, calls []core.Call, n int, _ time.Duration) ([]any, int, error) {
+		replies, err := a.pipeline(ctx, calls)
+		return replies, n, err
+	}
+}
+
+func dropsRepliesIfWaitFails(a *adapter) {
+	a.wait = func(ctx context.Context, calls []core.Call, n int, d time.Duration) ([]any, int, error) {
+		replies, acknowledged, err := a.correct.PipelineAndWait(ctx, calls, n, d)
+		if err != nil {
+			return nil, 0, err
+		}
+		return replies, acknowledged, nil
+	}
+}
+
+// Bugs in subscriptions.
+
+func isReadyAtOnce(a *adapter) {
+	a.subscribe = func(ctx context.Context, channel string, ready func(), deliver func(string)) error {
+		ready()
+		return a.correct.Subscribe(ctx, channel, func() {}, deliver)
+	}
+}
+
+func deliversInGoroutines(a *adapter) {
+	a.subscribe = func(ctx context.Context, channel string, ready func(), deliver func(string)) error {
+		return a.correct.Subscribe(ctx, channel, ready, func(message string) { go deliver(message) })
+	}
+}
+
+func dropsMessages(a *adapter) {
+	a.subscribe = func(ctx context.Context, channel string, ready func(), deliver func(string)) error {
+		return a.correct.Subscribe(ctx, channel, ready, func(string) { deliver("") })
+	}
+}
+
+func sharesTheSubscriptionsConnection(a *adapter) {
+	a.subscribe = func(ctx context.Context, channel string, ready func(), _ func(string)) error {
+		if _, err := a.correct.Client.Do(ctx, []string{"SUBSCRIBE", channel}); err != nil {
+			return err
+		}
+		ready()
+		<-ctx.Done()
+		return ctx.Err()
+	}
+	a.eval = func(context.Context, core.Call) (any, error) { return int64(1), nil } // RESP2 would reject it
+}
+
+func returnsNilWhenCanceled(a *adapter) {
+	a.subscribe = func(ctx context.Context, channel string, ready func(), deliver func(string)) error {
+		_ = a.correct.Subscribe(ctx, channel, ready, deliver)
+		return nil
+	}
+}
+
+func abandonsTheSubscription(a *adapter) {
+	a.subscribe = func(ctx context.Context, channel string, ready func(), deliver func(string)) error {
+		go a.correct.Subscribe(a.lifetime, channel, ready, deliver)
+		<-ctx.Done()
+		return ctx.Err()
+	}
+}
+
+func leaksAGoroutine(a *adapter) {
+	a.subscribe = func(ctx context.Context, channel string, ready func(), deliver func(string)) error {
+		go func() { <-a.lifetime.Done() }()
+		return a.correct.Subscribe(ctx, channel, ready, deliver)
+	}
+}
+
+func reconnects(a *adapter) {
+	a.subscribe = func(ctx context.Context, channel string, ready func(), deliver func(string)) error {
+		for backoff.Sleep(ctx, 10*time.Millisecond) {
+			_ = a.correct.Subscribe(ctx, channel, ready, deliver)
+		}
+		return ctx.Err()
+	}
+}

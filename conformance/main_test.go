@@ -1,0 +1,10 @@
+package conformance
+
+import (
+	"os"
+	"testing"
+
+	"github.com/redlatch/redlatch/internal/leaktest"
+)
+
+func TestMain(m *testing.M) { os.Exit(leaktest.Check(m.Run())) }
