@@ -46,7 +46,7 @@ func (e *env) startSubscription(s core.Scripter, channel string) *subscription {
 	ctx, cancel := context.WithCancel(context.Background())
 	e.t.Cleanup(cancel)
 
-	const capacity = 1000 // more than any case publishes
+	const capacity = 1000 // more than any case reads
 	sub := &subscription{ready: make(chan struct{}, capacity), messages: make(chan string, capacity), cancel: cancel}
 	var wasReady atomic.Bool
 	ready := func() {
@@ -58,7 +58,9 @@ func (e *env) startSubscription(s core.Scripter, channel string) *subscription {
 		defer sub.enterCallback()()
 		sub.require(wasReady.Load(), "deliver was called before ready")
 		time.Sleep(100 * time.Microsecond) // gives concurrent calls a chance to overlap
-		sub.messages <- message
+		if len(sub.messages) < capacity {
+			sub.messages <- message
+		}
 	}
 
 	sub.ended = async(func() error {
