@@ -189,7 +189,12 @@ func (s *survey) state() *State {
 		state.Holders = append(state.Holders, holder)
 	}
 	slices.SortFunc(state.Holders, func(a, b Holder) int {
-		return cmp.Or(cmp.Compare(b.Nodes, a.Nodes), cmp.Compare(a.Slot, b.Slot), a.Until.Compare(b.Until), cmp.Compare(a.ID, b.ID))
+		return cmp.Or(
+			cmp.Compare(b.Nodes, a.Nodes),
+			cmp.Compare(a.Slot, b.Slot),
+			a.Until.Compare(b.Until),
+			cmp.Compare(a.ID, b.ID),
+		)
 	})
 
 	for id, w := range s.waiters {

@@ -63,7 +63,8 @@ func revoke(ctx context.Context, lock core.Locker, id string, freeAtOnce bool) e
 	if freeAtOnce {
 		args[1] = "1"
 	}
-	results, err := resource.Run(ctx, core.RunRequest{Script: resource.Spec().Kind.Script(revokeLua), Args: args, Replicate: true})
+	script := resource.Spec().Kind.Script(revokeLua)
+	results, err := resource.Run(ctx, core.RunRequest{Script: script, Args: args, Replicate: true})
 	if err != nil {
 		return err
 	}

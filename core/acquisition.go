@@ -234,7 +234,8 @@ func (a *Acquisition) Extend(ctx context.Context, req ExtendRequest) <-chan Repl
 	a.mu.Unlock()
 
 	request := call{ctx: a.ctx, script: r.spec.Kind.extend, keys: r.heldKeys(), deadline: req.retryUntil, replicate: true}
-	request.args = []string{a.id, formatMillis(req.ttl), formatMillis(req.ttl + r.client.opts.TokenRetention), formatInt(req.token)}
+	stateTTL := req.ttl + r.client.opts.TokenRetention
+	request.args = []string{a.id, formatMillis(req.ttl), formatMillis(stateTTL), formatInt(req.token)}
 	if req.version != 0 {
 		request.script, request.keys, request.args[3] = r.spec.Kind.setTTL, r.keys, formatInt(req.version)
 	}
@@ -320,7 +321,7 @@ func (a *Acquisition) Emit(kind observe.Kind, reply Reply) {
 	if r.client.events == nil {
 		return
 	}
-	e := r.event(nil, observe.Event{Kind: kind, ID: a.id})
+	e := r.describe(observe.Event{Kind: kind, ID: a.id})
 	if reply.Err != nil {
 		e.Err = reply.Err.Err
 	}
@@ -336,7 +337,7 @@ func (a *Acquisition) receive(verb string) {
 	case verb == ids.Request && holder != nil:
 		holder.releaseRequested()
 	case verb == ids.Check && holder != nil:
-		go holder.confirm(a.ctx) //nolint:errcheck // it ends the lease if the lock is gone
+		go func() { _ = holder.confirm(a.ctx) }() // it ends the lease if the lock is gone
 	}
 }
 

@@ -96,7 +96,7 @@ func (r *Resource) enqueue(c *caller) (q *localQueue, first *delegate, err error
 		first = q.addDelegateLocked()
 	}
 	c.element = q.callers.PushBack(c)
-	if q.reason == ErrNotAcquired { //nolint:errorlint // it is stored unwrapped
+	if q.reason == ErrNotAcquired { // it is stored unwrapped
 		q.markContendedLocked()
 	}
 	q.rebalanceLocked()

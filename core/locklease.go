@@ -92,7 +92,10 @@ func (l *lockLease) setTTL(ctx context.Context, ttl time.Duration) error {
 	if !r.timing.isFixed() {
 		return r.Wrap(invalidf("Extend needs a lock with a fixed TTL, but this one is extended automatically"))
 	}
-	if err := errors.Join(checkRange("the TTL", ttl, minTTL, maxDuration), checkGuardCovers(r.client.opts.RestartGuard, ttl)); err != nil {
+	if err := errors.Join(
+		checkRange("the TTL", ttl, minTTL, maxDuration),
+		checkGuardCovers(r.client.opts.RestartGuard, ttl),
+	); err != nil {
 		return r.Wrap(err)
 	}
 
@@ -198,7 +201,7 @@ func (l *lockLease) release(ctx context.Context) error {
 	h.mu.Unlock()
 
 	err := wait(ctx)
-	if err == nil || err != ctx.Err() { //nolint:errorlint // wait returns it unwrapped
+	if err == nil || err != ctx.Err() { // wait returns it unwrapped
 		return l.releaseCompleted(err, loss)
 	}
 

@@ -148,7 +148,8 @@ func (r *Resource) CheckValidity(node int, sentAt Instant) *NodeError {
 	if left >= r.timing.minValidity {
 		return nil
 	}
-	return r.nodes[node].wrap(fmt.Errorf("%w in time: the lock was granted with %v of its %v left, less than MinValidity (%v)",
+	return r.nodes[node].wrap(fmt.Errorf(
+		"%w in time: the lock was granted with %v of its %v left, less than MinValidity (%v)",
 		ErrTimeout, max(left, 0).Round(time.Millisecond), r.timing.ttl, r.timing.minValidity))
 }
 
@@ -196,7 +197,7 @@ func (r *Resource) try(c *caller) (*Lease, error) {
 
 func (r *Resource) tryAcquire(ctx context.Context, start time.Time) (Acquired, error) {
 	acquired, err := r.spec.Algorithm.TryAcquire(ctx, r)
-	if err != nil && err == ctx.Err() { //nolint:errorlint // the algorithm returns it unwrapped
+	if err != nil && err == ctx.Err() { // the algorithm returns it unwrapped
 		err = r.interrupted(ctx, start, nil)
 	}
 	return acquired, err
@@ -283,12 +284,17 @@ func (c *caller) emitOutcome(e observe.Event) bool {
 	return events.EmitAlways(e)
 }
 
-// event fills in which lock e is about. ctx is the context of the call that it belongs to, or nil.
-func (r *Resource) event(ctx context.Context, e observe.Event) observe.Event {
+// describe fills in which lock e is about.
+func (r *Resource) describe(e observe.Event) observe.Event {
 	e.Lock, e.Type, e.Node = r.name, r.spec.Type, -1
 	e.Shared, e.Fixed = r.spec.Weight == 0, r.timing.isFixed()
+	return e
+}
+
+// event is like describe for an event that belongs to the call whose context is ctx, which may be nil.
+func (r *Resource) event(ctx context.Context, e observe.Event) observe.Event {
 	if ctx != nil {
 		e.Context = context.WithoutCancel(ctx)
 	}
-	return e
+	return r.describe(e)
 }

@@ -162,9 +162,11 @@ func (l *Lock) tryAcquire(ctx context.Context, owner string, ttl time.Duration, 
 	}
 	id := acquired.Acquisition.ID()
 
-	args := []string{id, millis(ttl), millis(ttl + opts.TokenRetention), owner, string(data), strconv.FormatInt(acquired.Token, 10)}
+	stateTTL := ttl + opts.TokenRetention
+	args := []string{id, millis(ttl), millis(stateTTL), owner, string(data), strconv.FormatInt(acquired.Token, 10)}
 	err = l.write(ctx, core.RunRequest{Script: commitScript, Args: args, Replicate: true})
-	record := Record{Owner: owner, Data: slices.Clone(data), Token: acquired.Token, ValidUntil: start.Add(core.Validity(ttl))}
+	validUntil := start.Add(core.Validity(ttl))
+	record := Record{Owner: owner, Data: slices.Clone(data), Token: acquired.Token, ValidUntil: validUntil}
 	if errors.Is(err, ErrNotLocked) || (err == nil && !time.Now().Before(record.ValidUntil)) {
 		err = l.resource.Wrap(fmt.Errorf("%w: the lock expired or was removed while it was being acquired", core.ErrLost))
 	}
@@ -191,7 +193,8 @@ func (l *Lock) Renew(ctx context.Context, owner string, ttl time.Duration) (Reco
 
 	holder.ValidUntil = time.Now().Add(core.Validity(ttl))
 	args := []string{holder.id, millis(ttl), millis(ttl + l.client.Options().TokenRetention)}
-	if err := l.write(ctx, core.RunRequest{Script: renewScript, Args: args, NodeArgs: holder.versions, Replicate: true}); err != nil {
+	request := core.RunRequest{Script: renewScript, Args: args, NodeArgs: holder.versions, Replicate: true}
+	if err := l.write(ctx, request); err != nil {
 		return Record{}, err
 	}
 	return holder.Record, nil

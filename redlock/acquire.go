@@ -24,7 +24,7 @@ func (algorithm) TryAcquire(ctx context.Context, r *core.Resource) (core.Acquire
 
 		// If callers collide and each gets a minority, none of them has the lock. Random delays
 		// separate them, as the RedLock specification recommends.
-		splitVote := err == core.ErrNotAcquired && len(acquisition.GrantedNodes()) > 0 //nolint:errorlint // unwrapped
+		splitVote := err == core.ErrNotAcquired && len(acquisition.GrantedNodes()) > 0
 		acquisition.Release(core.ReleaseRequest{})
 		if !splitVote || attempt == tuning.SplitVoteRetries {
 			return core.Acquired{}, err
@@ -37,7 +37,9 @@ func (algorithm) TryAcquire(ctx context.Context, r *core.Resource) (core.Acquire
 
 // round asks every node for the lock once, and returns their votes. The error is nil if the lock was
 // acquired. Otherwise it is ctx's error, core.ErrNotAcquired, or the failures of the nodes.
-func round(ctx context.Context, r *core.Resource, a *core.Acquisition, req core.AcquireRequest) (core.Acquired, *tally, error) {
+func round(
+	ctx context.Context, r *core.Resource, a *core.Acquisition, req core.AcquireRequest,
+) (core.Acquired, *tally, error) {
 	votes := newTally(r, a.Acquire(req))
 	if err := requireMajority(ctx, votes); err != nil {
 		return core.Acquired{}, votes, err
@@ -59,7 +61,9 @@ func round(ctx context.Context, r *core.Resource, a *core.Acquisition, req core.
 
 	g := &grant{resource: r, acquisition: a}
 	g.repair(votes)
-	return core.Acquired{Grant: g, Acquisition: a, SentAt: oldest.SentAt, Token: token, Tokens: req.Tokens, Slot: -1}, nil, nil
+	return core.Acquired{
+		Grant: g, Acquisition: a, SentAt: oldest.SentAt, Token: token, Tokens: req.Tokens, Slot: -1,
+	}, nil, nil
 }
 
 // requireMajority counts votes, and returns the reason if they do not win the round.

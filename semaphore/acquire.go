@@ -58,7 +58,9 @@ func (w *waiter) Leave() { w.acquisition.Release(core.ReleaseRequest{}) }
 
 // attempt sends one request. The error is nil if the permits were acquired. Otherwise it is ctx's error,
 // core.ErrNotAcquired, or the failure of the node.
-func attempt(ctx context.Context, r *core.Resource, a *core.Acquisition, req core.AcquireRequest) (core.Acquired, core.Reply, error) {
+func attempt(
+	ctx context.Context, r *core.Resource, a *core.Acquisition, req core.AcquireRequest,
+) (core.Acquired, core.Reply, error) {
 	reply, err := receive(ctx, a.Acquire(req), core.ErrNotAcquired)
 	if err != nil {
 		return core.Acquired{}, reply, err

@@ -1,9 +1,7 @@
 package redistest
 
 import (
-	"context"
 	"errors"
-	"fmt"
 	"strings"
 	"testing"
 	"time"
@@ -90,8 +88,8 @@ func TestEmbeddedServerKeepsTime(t *testing.T) {
 
 	wantReply(t, s, "OK", "SET", "key", "value", "PX", "50")
 	eventually(t, func() error {
-		if value, err := send(context.Background(), s.Addr(), "GET", "key"); value != nil || err != nil {
-			return fmt.Errorf("the key has not expired: GET = %v, %v", value, err)
+		if value, err := send(t.Context(), s.Addr(), "GET", "key"); value != nil || err != nil {
+			return errors.Join(errors.New("the key has not expired"), err)
 		}
 		return nil
 	})

@@ -1,7 +1,7 @@
 package redistest
 
 import (
-	"fmt"
+	"errors"
 	"strings"
 	"testing"
 )
@@ -44,7 +44,7 @@ func TestSentinelFailsOver(t *testing.T) {
 		Do(t, old.Restart)
 		eventually(t, func() error {
 			if value, err := send(t.Context(), old.Addr(), "GET", "key"); value != "value" {
-				return fmt.Errorf("the old primary is not replicating: GET = %v, %v", value, err)
+				return errors.Join(errors.New("the old primary is not replicating"), err)
 			}
 			return nil
 		})

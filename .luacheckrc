@@ -1,0 +1,29 @@
+-- Redis embeds Lua 5.1 and provides these globals.
+std = 'lua51'
+read_globals = { 'redis', 'KEYS', 'ARGV' }
+max_line_length = 120
+
+-- A script is several files joined together (see core/script.go), so the top-level locals of one file are
+-- visible in the next. luacheck sees each file alone, and has to be told about them.
+local shared = {
+  -- core/lua/prelude.lua
+  'holdersKey', 'stateKey', 'queueKey', 'waitersKey', 'id', 'onGrant', 'now', 'nowMillis', 'integer', 'keepKey',
+  'REFUSED', 'OK', 'QUEUED', 'REVOKED', 'RESERVED_FOR', 'REVOKED_FROM', 'RELEASED_BY',
+  -- the rules of each kind of lock
+  'holds', 'timeLeft', 'hasRoomFor', 'admit', 'replace', 'evict', 'nextExpiry', 'listHolders',
+  -- core/lua/holderset.lua
+  'expiredHolders',
+  -- core/lua/queue.lua
+  'openQueue',
+  -- owned/lua/record.lua
+  'recordKey', 'keepRecord',
+}
+
+ignore = {}
+for _, name in ipairs(shared) do
+  read_globals[#read_globals + 1] = name
+  ignore[#ignore + 1] = '211/' .. name -- not used in the file that defines it
+end
+
+-- The semaphore wraps some of the rules in holderset.lua.
+files['semaphore/lua/semaphore.lua'] = { globals = { 'admit', 'replace', 'evict', 'listHolders', 'onGrant' } }
