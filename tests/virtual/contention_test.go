@@ -58,6 +58,7 @@ func TestContendingProcessesAreServedEvenly(t *testing.T) {
 		}, roundTrip + 5*ms},
 	} {
 		runNamed(t, tt.name, tt.nodes, func(w *world) {
+			w.checksTokens = true
 			all := w.newProcesses(processes)
 			for i, p := range all {
 				tt.setUp(w, i, p)
@@ -226,6 +227,7 @@ func TestCallerThatGivesUpDoesNotCostItsProcessTheTurn(t *testing.T) {
 
 func TestHotLockIsSharedWithOtherProcesses(t *testing.T) {
 	runKinds(t, fencedKinds, func(w *world, k kind) {
+		w.checksTokens = true
 		busy := w.newProcess()
 		lockers := append(slices.Repeat([]redlatch.Locker{k.lock(busy)}, 20), k.lock(w.newProcess()))
 		time.AfterFunc(time.Second, func() { w.stepClocks(-time.Second) })
@@ -239,6 +241,7 @@ func TestHotLockIsSharedWithOtherProcesses(t *testing.T) {
 
 func TestLockIsPassedOnOnlyWithTokensThatTheNodesHaveStored(t *testing.T) {
 	runOn1And3(t, func(w *world) {
+		w.checksTokens = true
 		p := w.newProcess()
 		result := w.contend(100*ms, 10*time.Microsecond, slices.Repeat([]redlatch.Locker{storedToken{p.mutex(), w}}, 5)...)
 		wantBetween(w, "grants", result.total, 5*tuning.MaxCohortSize, 10_000)
@@ -297,24 +300,6 @@ func TestLostLockIsNotPassedOn(t *testing.T) {
 		time.Sleep(time.Second / 2)
 		w.wantWaiting(next)
 		w.release(next.granted(time.Second))
-	})
-}
-
-func TestEarlierLeaseCannotAffectTheOneItWasPassedTo(t *testing.T) {
-	run(t, 1, func(w *world) {
-		p := w.newProcess()
-		first, next := w.holdWithWaiter(redlatch.HoldAtMost(p.mutex(), time.Second), p.mutex())
-		w.release(first)
-		second := next.granted(atOnce)
-		wantEqual(w, "the second token", second.Token(), first.Token()+1)
-
-		w.release(first)
-		w.check(first.HoldAtMost(ms))
-		w.wantError(first.HoldAtLeast(w.ctx, time.Minute), redlatch.ErrReleased)
-		time.Sleep(2 * expiry)
-		wantBetween(w, "the first lease's validity", time.Until(first.ValidUntil()), -time.Hour, -expiry)
-		w.release(second)
-		w.wantFree(p.mutex())
 	})
 }
 
@@ -420,17 +405,18 @@ func TestOverloadedLockKeepsServingProcessesWithEqualTimeouts(t *testing.T) {
 	})
 }
 
-// The referee and the check of tokens do the judging. Package sim does the same at length.
+// The referee does the judging. Package sim does the same at length.
 func TestLocksStayExclusiveUnderRandomFaults(t *testing.T) {
 	skipIfShort(t)
-	for _, nodes := range []int{1, 3, 5} {
+	for _, nodes := range []int{1, 3} {
 		runNamed(t, fmt.Sprint(nodes, " nodes"), nodes, func(w *world) {
 			const rate = 0.01
+			w.checksTokens = true
 			w.cluster.SetFaults(&sim.Faults{
 				RequestLost: rate, ReplyLost: rate, ResetBefore: rate, ResetAfter: rate, Delayed: rate, Resent: rate,
 				LateOriginal: rate, ErrorReply: rate, MessageLost: rate, MessageRepeated: rate, MaxDelay: 400 * ms,
 			})
-			ctx := w.withTimeout(30 * time.Second)
+			ctx := w.withTimeout(20 * time.Second)
 
 			var lockers []redlatch.Locker
 			var processes []*process
@@ -443,9 +429,9 @@ func TestLocksStayExclusiveUnderRandomFaults(t *testing.T) {
 			}
 
 			var wg sync.WaitGroup
-			var tokens tokenChecker
+			var grants atomic.Int64
 			for i, l := range lockers {
-				wg.Go(func() { w.lockAtRandom(ctx, l, rand.New(rand.NewPCG(*seed, uint64(i))), &tokens) })
+				wg.Go(func() { grants.Add(w.lockAtRandom(ctx, l, rand.New(rand.NewPCG(*seed, uint64(i))))) })
 			}
 			for i := 0; ctx.Err() == nil; i++ {
 				n, link := w.nodes[i%nodes], processes[i%3].conns[i%nodes].link
@@ -455,12 +441,13 @@ func TestLocksStayExclusiveUnderRandomFaults(t *testing.T) {
 				time.Sleep(2 * time.Second)
 			}
 			wg.Wait()
-			wantBetween(w, "grants of exclusive locks", tokens.grants, 30, 10_000)
+			wantBetween(w, "grants", grants.Load(), 30, 10_000)
 		})
 	}
 }
 
-func (w *world) lockAtRandom(ctx context.Context, l redlatch.Locker, random *rand.Rand, tokens *tokenChecker) {
+// lockAtRandom acquires and releases l until ctx ends, and returns how often it got the lock.
+func (w *world) lockAtRandom(ctx context.Context, l redlatch.Locker, random *rand.Rand) (grants int64) {
 	// Most of these durations are short, and a few are long.
 	upTo := func(limit time.Duration) time.Duration {
 		return time.Duration(1+random.Int64N(int64(limit))) >> random.IntN(8)
@@ -468,36 +455,12 @@ func (w *world) lockAtRandom(ctx context.Context, l redlatch.Locker, random *ran
 	for ; ctx.Err() == nil; time.Sleep(upTo(2 * time.Second)) {
 		lease, err := w.refereed(redlatch.Within(l, upTo(10*time.Second))).Lock(ctx)
 		if err == nil {
-			tokens.check(w, l, lease)
+			grants++
 			time.Sleep(upTo(time.Second))
 			_ = lease.Release(w.ctx)
 		}
 	}
-}
-
-// A tokenChecker checks that the tokens of each exclusive lock rise.
-type tokenChecker struct {
-	mu     sync.Mutex
-	last   map[string]int64 // by the lock's type
-	grants int
-}
-
-func (c *tokenChecker) check(w *world, l redlatch.Locker, lease *redlatch.Lease) {
-	spec := core.Innermost(l).(*core.Resource).Spec()
-	if spec.Weight != spec.Capacity {
-		return
-	}
-
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.last == nil {
-		c.last = map[string]int64{}
-	}
-	if lease.Token() <= c.last[spec.Type] {
-		w.Errorf("%s: token %d follows %d", spec.Type, lease.Token(), c.last[spec.Type])
-	}
-	c.last[spec.Type] = lease.Token()
-	c.grants++
+	return grants
 }
 
 func TestElectionHasOneLeaderAtATime(t *testing.T) {

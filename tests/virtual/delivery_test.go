@@ -75,15 +75,6 @@ func TestReleaseReportsALockThatWasMissing(t *testing.T) {
 	})
 }
 
-func TestReleaseIgnoresAMinorityThatLacksTheLock(t *testing.T) {
-	runKinds(t, quorumKinds, func(w *world, k kind) {
-		lease := w.lock(k.lock(w.newProcess()))
-		w.nodes[0].restartEmpty()
-		w.nodes[1].Pause()
-		w.release(lease)
-	}, 3)
-}
-
 func TestLateCallsDoNotAffectTheNextHolder(t *testing.T) {
 	runAllKinds(t, func(w *world, k kind) {
 		former := w.newProcess()
@@ -205,21 +196,6 @@ func TestTryLockIsNotRefusedByItsOwnSlowRelease(t *testing.T) {
 	})
 }
 
-func TestTryLockThatWaitsForItsOwnReleaseCanBeCanceled(t *testing.T) {
-	run(t, 1, func(w *world) {
-		p := w.newProcess()
-		lease := w.lock(p.mutex())
-		p.inject("release", always, delayRequest(time.Second))
-		w.wantError(lease.Release(w.canceled()), context.Canceled)
-
-		_, err := p.mutex().TryLock(w.withTimeout(promptly))
-		w.wantError(err, context.DeadlineExceeded, errNode, redlatch.ErrTimeout)
-		time.Sleep(2 * time.Second)
-		wantEqual(w, "attempts", p.calls("acquire"), 1)
-		w.wantNoKeys()
-	})
-}
-
 func TestReleaseDoesNotOvertakeASlowAcquire(t *testing.T) {
 	runKinds(t, quorumKinds, func(w *world, k kind) {
 		p := w.newProcess()
@@ -289,19 +265,6 @@ func TestFailedReleaseIsRetriedInTheBackground(t *testing.T) {
 	})
 }
 
-func TestFailedReleaseIsRetriedForAsLongAsTheLockLasts(t *testing.T) {
-	run(t, 1, func(w *world) {
-		p := w.newProcess()
-		lease := w.lock(w.withTTL(p.mutex(), time.Second))
-		w.check(lease.Extend(w.ctx, 100*time.Second))
-		time.AfterFunc(time.Minute, p.inject("release", always, failWith(errRefused)))
-		w.wantError(lease.Release(w.ctx), errNode)
-
-		time.Sleep(time.Minute + 2*tuning.MaxBackoff)
-		w.wantFree(w.newProcess().mutex())
-	})
-}
-
 func TestReleaseWaitsForPausedNodesUntilTimeout(t *testing.T) {
 	runOn1And3(t, func(w *world) {
 		p := w.newProcessWith(redlatch.Options{Expiry: 2 * time.Second})
@@ -325,15 +288,5 @@ func TestReleaseWithAnEndedContextContinuesInTheBackground(t *testing.T) {
 
 		time.Sleep(promptly)
 		w.wantNoKeys()
-	})
-}
-
-func TestConcurrentReleasesShareOneResult(t *testing.T) {
-	run(t, 1, func(w *world) {
-		p := w.newProcess()
-		lease := w.lock(p.mutex())
-		w.doAll("DEL", "m")
-		concurrently(5, func(int) { w.wantError(lease.Release(w.ctx), redlatch.ErrLost) })
-		wantEqual(w, "releases", p.calls("release"), 1)
 	})
 }

@@ -55,19 +55,21 @@ func TestLockNeedsAMajority(t *testing.T) {
 	}
 }
 
-func TestReleaseAffectsOnlyItsOwnAcquisition(t *testing.T) {
-	runAllKinds(t, func(w *world, k kind) {
+func TestLockDoesNotWaitForALeaseInItsOwnContext(t *testing.T) {
+	runKinds(t, allKinds, func(w *world, k kind) {
 		p := w.newProcess()
-		lock := k.lock(p)
-		first := w.lock(lock)
-		w.release(first)
+		group := w.lockAll(k.lock(p), p.Mutex("other"))
+		ctx := context.WithoutCancel(group.Context())
+		lockUnder := func(ctx context.Context) *waiter {
+			return w.waitFor(func(context.Context) (*redlatch.Lease, error) { return k.rival(p).Lock(ctx) })
+		}
+		w.wantError(lockUnder(ctx).result(atOnce), redlatch.ErrDeadlock)
 
-		second := w.lock(lock)
-		w.release(first)
-		w.replay(p.sentCalls("release"))
-		w.wantBusy(k.rival(w.newProcess()))
-		w.release(second)
-	})
+		next := lockUnder(redlatch.WithoutLeases(ctx))
+		w.release(group)
+		w.release(next.granted(promptly))
+		w.release(lockUnder(ctx).granted(atOnce))
+	}, 1)
 }
 
 // The other library's value starts with our ID, as "worker-12" starts with "worker-1".

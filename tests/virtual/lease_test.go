@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/redlatch/redlatch"
@@ -161,20 +160,6 @@ func TestLeaseEndsAfterASuspension(t *testing.T) {
 	})
 }
 
-func TestShortSuspensionBringsTheExtensionForward(t *testing.T) {
-	run(t, 1, func(w *world) {
-		p := w.newProcess()
-		lease := w.lock(p.mutex())
-		p.machine.Step(25 * time.Second)
-		wantBetween(w, "validity", time.Until(lease.ValidUntil()), 4*time.Second, 5*time.Second)
-
-		time.Sleep(tuning.ClockCheckInterval + promptly)
-		wantEqual(w, "extensions", p.calls("extend"), 1)
-		time.Sleep(expiry)
-		w.release(lease)
-	})
-}
-
 func TestSettingTheWallClockBackDoesNotProlongALease(t *testing.T) {
 	run(t, 1, func(w *world) {
 		p := w.newProcess()
@@ -226,29 +211,6 @@ func TestContextsEndBeforeTheNextGoroutineGetsTheLock(t *testing.T) {
 			}
 		})
 		wantBetween(w, "releases on the node for 400 leases", p.calls("release"), 1, 40)
-	})
-}
-
-func TestBoundContextEndsWithItsParentOrTheLease(t *testing.T) {
-	run(t, 1, func(w *world) {
-		lockCtx, cancelLock := context.WithCancel(w.ctx)
-		lease, err := w.newProcess().mutex().Lock(lockCtx)
-		w.check(err)
-		cancelLock()
-		wantEqual(w, "a value of Lock's context", lease.Context().Value(callerKey{}), any(true))
-
-		brief, lasting := lease.Bind(w.withTimeout(time.Second)), lease.Bind(w.ctx)
-		time.Sleep(expiry)
-		w.wantError(context.Cause(brief), context.DeadlineExceeded)
-		w.wantError(context.Cause(lasting))
-		carried, _ := redlatch.FromContext(lasting)
-		wantEqual(w, "the lease in the context", carried, lease)
-
-		w.doAll("DEL", "m")
-		w.awaitEnd(lease)
-		synctest.Wait()
-		w.wantError(context.Cause(lasting), redlatch.ErrLost)
-		w.wantError(context.Cause(lease.Bind(w.ctx)), redlatch.ErrLost)
 	})
 }
 
@@ -364,21 +326,6 @@ func TestConfirmAsksTheNodes(t *testing.T) {
 		lease = w.lock(k.lock(p))
 		w.release(lease)
 		w.wantError(lease.Confirm(w.ctx), redlatch.ErrReleased)
-	})
-}
-
-func TestSlowConfirmDoesNotMoveTheDeadlineBack(t *testing.T) {
-	run(t, 1, func(w *world) {
-		p := w.newProcess()
-		lease := w.lock(p.mutex())
-		p.inject("extend", once, delayReply(100*ms))
-		go func() { w.wantError(lease.Confirm(w.ctx)) }()
-
-		time.Sleep(50 * ms)
-		w.wantError(lease.Confirm(w.ctx))
-		deadline := lease.ValidUntil()
-		time.Sleep(time.Second)
-		wantEqual(w, "the deadline", lease.ValidUntil(), deadline)
 	})
 }
 

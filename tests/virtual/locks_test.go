@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strconv"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -116,10 +117,11 @@ func (n *node) plantHolder(k kind, ttl time.Duration) {
 	n.do("PEXPIRE", k.holdersKey, millis)
 }
 
-// A referee checks that live leases never conflict.
+// A referee checks that live leases never conflict, and that the tokens of exclusive locks rise.
 type referee struct {
-	mu      sync.Mutex
-	holders map[string][]holder // by the lock's type and name
+	mu        sync.Mutex
+	holders   map[string][]holder // by the lock's type and name
+	lastToken map[string]int64
 }
 
 type holder struct {
@@ -141,9 +143,6 @@ func (w *world) admit(l redlatch.Locker, lease *redlatch.Lease) {
 	defer r.mu.Unlock()
 	live := append(r.holders[name], holder{lease.Context(), spec.Weight})
 	live = slices.DeleteFunc(live, func(h holder) bool { return h.ctx.Err() != nil })
-	if r.holders == nil {
-		r.holders = map[string][]holder{}
-	}
 	r.holders[name] = live
 
 	weight, hasReader := 0, false
@@ -152,6 +151,13 @@ func (w *world) admit(l redlatch.Locker, lease *redlatch.Lease) {
 	}
 	if conflict := weight > spec.Capacity || hasReader && weight > 0; conflict && !w.allowsOverlap {
 		w.Errorf("%s has %d conflicting holders", name, len(live))
+	}
+
+	if isExclusive := spec.Weight == spec.Capacity; isExclusive && w.checksTokens {
+		if lease.Token() <= r.lastToken[name] {
+			w.Errorf("%s: token %d follows %d", name, lease.Token(), r.lastToken[name])
+		}
+		r.lastToken[name] = lease.Token()
 	}
 }
 
@@ -346,47 +352,31 @@ type contest struct {
 	longestWait time.Duration
 }
 
-// contend has each Locker acquired in a loop for the given duration, and held for hold each time. It checks that
-// fencing tokens rise.
+// contend has each Locker acquired in a loop for the given duration, and held for hold each time.
 func (w *world) contend(duration, hold time.Duration, lockers ...redlatch.Locker) contest {
 	ctx := w.withTimeout(duration)
-	result := contest{grants: make([]int, len(lockers))}
-	var mu sync.Mutex
-	var lastToken int64
-
-	record := func(caller int, lease *redlatch.Lease, waited time.Duration) {
-		mu.Lock()
-		defer mu.Unlock()
-		result.longestWait = max(result.longestWait, waited)
-		if lease == nil {
-			return
-		}
-		result.grants[caller]++
-		result.total++
-		if token := lease.Token(); token != 0 {
-			if token <= lastToken {
-				w.Errorf("token %d follows %d", token, lastToken)
-			}
-			lastToken = token
-		}
-	}
+	grants, longestWaits := make([]int, len(lockers)), make([]time.Duration, len(lockers))
+	var total atomic.Int64
 
 	concurrently(len(lockers), func(i int) {
 		for ctx.Err() == nil {
 			start := time.Now()
 			lease, err := w.refereed(lockers[i]).Lock(ctx)
-			record(i, lease, time.Since(start))
+			longestWaits[i] = max(longestWaits[i], time.Since(start))
 			if err != nil {
 				if ctx.Err() == nil {
 					w.Errorf("caller %d: %v", i, err)
 				}
 				return
 			}
+
+			grants[i]++
+			total.Add(1)
 			time.Sleep(hold)
 			w.wantError(lease.Release(w.ctx))
 		}
 	})
-	return result
+	return contest{grants, int(total.Load()), slices.Max(longestWaits)}
 }
 
 // wantEven checks that no caller got the lock half again as often as another.

@@ -50,6 +50,9 @@ type world struct {
 	nodes   []*node
 	referee referee
 
+	// checksTokens makes the referee read every fencing token, which keeps them on the nodes for longer.
+	checksTokens bool
+
 	// These relax the checks that apply to every test.
 	longestTTL          time.Duration // how long keys may remain after the test
 	allowsPersistentKey bool
@@ -67,6 +70,7 @@ func run(t *testing.T, nodes int, test func(w *world)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
 		w := &world{T: t, longestTTL: 2 * time.Minute, scripts: map[string]script{}}
+		w.referee = referee{holders: map[string][]holder{}, lastToken: map[string]int64{}}
 		w.cluster = sim.New(sim.Config{Seed: *seed, Nodes: nodes}, &sim.Stats{})
 		defer w.cluster.Replay()()
 		for _, n := range w.cluster.Nodes {
@@ -229,8 +233,11 @@ func (w *world) newProcessOn(adapt adapter, opts redlatch.Options) *process {
 	return p
 }
 
-// kill makes the process unable to send or receive anything ever again.
-func (p *process) kill() { p.machine.Kill() }
+// kill makes the process unable to send or receive anything ever again, and then stops its goroutines.
+func (p *process) kill() {
+	p.machine.Kill()
+	go p.Close() //nolint:errcheck // nothing gets through
+}
 
 // partition silently drops all of the process's traffic, until the returned function is called.
 func (p *process) partition() (heal func()) {

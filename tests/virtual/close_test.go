@@ -1,0 +1,159 @@
+package virtual_test
+
+import (
+	"context"
+	"testing"
+	"time"
+
+	"github.com/redlatch/redlatch"
+	"github.com/redlatch/redlatch/observe"
+)
+
+// inBackground calls f on another goroutine.
+func (w *world) inBackground(f func() error) *waiter {
+	return w.waitFor(func(context.Context) (*redlatch.Lease, error) { return nil, f() })
+}
+
+func TestCloseEndsLeasesAndWaitingCalls(t *testing.T) {
+	runAllKinds(t, func(w *world, k kind) {
+		p := w.newProcess()
+		lease := w.lock(k.lock(p))
+		own, other := w.wait(k.rival(p)), w.wait(k.rival(w.newProcessWith(rarelyPolls)))
+
+		wantBetween(w, "the time that Close took", timed(func() { w.wantError(p.Close()) }), 0, promptly)
+		w.wantEnded(lease, redlatch.ErrReleased, redlatch.ErrClosed)
+		w.wantError(own.result(atOnce), redlatch.ErrClosed)
+		w.release(other.granted(promptly))
+
+		before := p.calls(anyScript)
+		w.wantError(lease.Release(w.ctx))
+		w.wantError(p.Close())
+		w.wantError(w.tryLockError(k.lock(p)), redlatch.ErrClosed)
+		w.wantError(w.wait(k.lock(p)).result(atOnce), redlatch.ErrClosed)
+		wantEqual(w, "calls after Close", p.calls(anyScript), before)
+	})
+}
+
+func TestCloseWaitsForEveryNode(t *testing.T) {
+	run(t, 3, func(w *world) {
+		p := w.newProcess()
+		p.conns[2].setRoundTrip(100 * ms)
+		w.lock(w.newProcess().writer())
+		w.wait(p.writer())
+		w.lock(p.mutex())
+
+		w.check(p.Close())
+		for _, n := range w.nodes {
+			wantEqual(w, "the process's keys", n.do("EXISTS", "m", writer.queueKey()), any(0))
+			wantEqual(w, "subscriptions", n.Subscriptions(), 0)
+		}
+	})
+}
+
+func TestLockThatIsGrantedDuringCloseIsReleased(t *testing.T) {
+	runAllKinds(t, func(w *world, k kind) {
+		for _, method := range []func(redlatch.Locker, context.Context) (*redlatch.Lease, error){
+			redlatch.Locker.Lock, redlatch.Locker.TryLock,
+		} {
+			p := w.newProcess()
+			p.inject("acquire", once, delayReply(100*ms))
+			call := w.waitFor(func(ctx context.Context) (*redlatch.Lease, error) { return method(k.lock(p), ctx) })
+
+			w.check(p.Close())
+			w.wantError(call.result(atOnce), redlatch.ErrClosed)
+			w.wantNoKeys()
+		}
+	})
+}
+
+func TestCloseKeepsTheLockUntilDosFunctionReturns(t *testing.T) {
+	for name, lock := range map[string]func(*world, *process) (*redlatch.Lease, error){
+		"mutex":     func(w *world, p *process) (*redlatch.Lease, error) { return p.mutex().Lock(w.ctx) },
+		"fixed TTL": func(w *world, p *process) (*redlatch.Lease, error) { return w.withTTL(p.mutex(), expiry).Lock(w.ctx) },
+		"LockAll": func(w *world, p *process) (*redlatch.Lease, error) {
+			return redlatch.LockAll(w.ctx, p.mutex(), p.Mutex("other"))
+		},
+	} {
+		runNamed(t, name, 3, func(w *world) {
+			p := w.newProcess()
+			lease, err := lock(w, p)
+			w.check(err)
+			job := w.inBackground(func() error {
+				return lease.Run(w.ctx, func(ctx context.Context) error {
+					<-ctx.Done()
+					time.Sleep(time.Second) // to finish a write
+					return nil
+				})
+			})
+			next := w.wait(w.newProcess().mutex())
+
+			start := time.Now()
+			w.wantError(p.Close())
+			w.wantError(job.result(atOnce))
+			w.release(next.granted(promptly))
+			wantBetween(w, "the next holder's wait", next.returnedAt.Sub(start), time.Second, time.Second+promptly)
+		})
+	}
+}
+
+func TestCloseDoesNotReleaseTheLockOfAFunctionThatIgnoresIt(t *testing.T) {
+	run(t, 1, func(w *world) {
+		p := w.newProcess()
+		job := w.inBackground(func() error {
+			return redlatch.Do(w.ctx, p.mutex(), func(context.Context) error { time.Sleep(cadence); return nil })
+		})
+
+		wantEqual(w, "the time that Close took", timed(func() { w.wantError(p.Close()) }), timeout)
+		w.wantBusy(w.newProcess().mutex())
+		w.wantError(job.result(cadence))
+		w.wantFree(w.newProcess().mutex())
+	})
+}
+
+func TestCloseLeavesAFixedTTLToExpire(t *testing.T) {
+	runAllKinds(t, func(w *world, k kind) {
+		p, events := w.newObservedProcess(redlatch.Options{})
+		lease := w.lock(w.withTTL(k.lock(p), time.Minute))
+		w.check(p.Close())
+		w.wantEnded(lease, redlatch.ErrReleased, redlatch.ErrClosed)
+		wantEqual(w, "the reason", events.only(observe.Released).Reason, observe.Closed)
+
+		time.Sleep(time.Minute - time.Second)
+		w.wantBusy(k.rival(w.newProcess()))
+		time.Sleep(time.Second)
+		w.wantFree(k.rival(w.newProcess()))
+	})
+}
+
+func TestShutdownWaitsForLeasesAndRefusesNewOnes(t *testing.T) {
+	runAllKinds(t, func(w *world, k kind) {
+		p := w.newProcess()
+		lease := w.lock(k.lock(p))
+		waiting := w.wait(k.rival(p))
+
+		shutdown := w.inBackground(func() error { return p.Shutdown(w.ctx) })
+		w.wantError(waiting.result(atOnce), redlatch.ErrClosed)
+		w.wantError(w.tryLockError(p.Mutex("other")), redlatch.ErrClosed)
+		time.Sleep(2 * expiry)
+		w.wantLive(lease)
+		w.wantWaiting(shutdown)
+
+		w.release(lease)
+		w.wantError(shutdown.result(atOnce))
+		w.wantNoKeys()
+	})
+}
+
+func TestShutdownThatTimesOutLeavesLeasesAlive(t *testing.T) {
+	run(t, 1, func(w *world) {
+		p := w.newProcess()
+		lease := w.lock(p.mutex())
+		w.wantError(p.Shutdown(w.withTimeout(time.Second)), context.DeadlineExceeded)
+		time.Sleep(2 * expiry)
+		w.wantLive(lease)
+
+		w.check(p.Close())
+		w.wantEnded(lease, redlatch.ErrReleased, redlatch.ErrClosed)
+		w.wantFree(w.newProcess().mutex())
+	})
+}

@@ -1,0 +1,307 @@
+package virtual_test
+
+import (
+	"context"
+	"errors"
+	"runtime"
+	"testing"
+	"time"
+
+	"github.com/redlatch/redlatch"
+	"github.com/redlatch/redlatch/admin"
+	"github.com/redlatch/redlatch/observe"
+	"github.com/redlatch/redlatch/tests/sim"
+)
+
+// A doCall is one call of Do under test.
+type doCall struct {
+	*world
+	p      *process
+	lock   redlatch.Locker
+	ctx    context.Context
+	cancel context.CancelFunc
+}
+
+func untilCanceled(_ *doCall, ctx context.Context) error {
+	<-ctx.Done()
+	return context.Cause(ctx)
+}
+
+func succeed(*doCall, context.Context) error { return nil }
+
+func failRelease(c *doCall) { c.p.inject("release", once, failWith(errRefused)) }
+
+// What happened to the function.
+const (
+	notRun      = "not run"
+	protected   = "protected throughout"
+	unprotected = "not protected throughout"
+)
+
+// doOutcomes has the rows of the table in docs/errors.md.
+var doOutcomes = []struct {
+	name    string
+	setUp   func(*doCall)
+	fn      func(*doCall, context.Context) error
+	outcome string
+	want    []error
+}{
+	{name: "fn succeeds", fn: succeed, outcome: protected},
+	{
+		name:    "fn fails",
+		fn:      func(*doCall, context.Context) error { return errWork },
+		outcome: protected, want: []error{errWork},
+	},
+	{name: "fn succeeds and the release fails", setUp: failRelease, fn: succeed, outcome: protected},
+	{
+		name: "fn fails and the release fails", setUp: failRelease,
+		fn:      func(*doCall, context.Context) error { return errWork },
+		outcome: protected, want: []error{errWork},
+	},
+	{
+		name:  "fn succeeds and the release is repeated",
+		setUp: func(c *doCall) { c.p.inject("release", once, breakAfterRunning) },
+		fn:    succeed, outcome: protected,
+	},
+	{
+		name:    "the context ends and fn stops",
+		setUp:   func(c *doCall) { c.ctx = c.withTimeout(time.Minute) },
+		fn:      untilCanceled,
+		outcome: protected, want: []error{context.DeadlineExceeded},
+	},
+	{
+		name:    "the context ends and fn succeeds",
+		fn:      func(c *doCall, _ context.Context) error { c.cancel(); return nil },
+		outcome: protected,
+	},
+	{
+		name: "a nested Do does not run",
+		fn: func(c *doCall, ctx context.Context) error {
+			c.world.lock(c.newProcess().Mutex("inner"))
+			return redlatch.Do(ctx, redlatch.Within(c.p.Mutex("inner"), 0), nil)
+		},
+		outcome: protected, want: []error{redlatch.ErrNotAcquired},
+	},
+	{
+		name:    "a nested Do wants the same lock",
+		fn:      func(c *doCall, ctx context.Context) error { return redlatch.Do(ctx, c.lock, nil) },
+		outcome: protected, want: []error{redlatch.ErrDeadlock},
+	},
+	{
+		name:    "Close is called and fn stops",
+		setUp:   func(c *doCall) { time.AfterFunc(time.Second, func() { _ = c.p.Close() }) },
+		fn:      untilCanceled,
+		outcome: protected, want: []error{redlatch.ErrReleased, redlatch.ErrClosed},
+	},
+	{
+		name:    "Close is called and fn succeeds",
+		fn:      func(c *doCall, _ context.Context) error { return c.p.Close() },
+		outcome: protected,
+	},
+
+	{
+		name: "Close is called and fn outlasts the lock",
+		fn: func(c *doCall, _ context.Context) error {
+			defer time.Sleep(expiry)
+			return c.p.Close()
+		},
+		outcome: unprotected, want: []error{redlatch.ErrLost},
+	},
+	{
+		name:    "the lock is found missing at the release",
+		fn:      func(c *doCall, _ context.Context) error { c.doAll("DEL", "m"); return nil },
+		outcome: unprotected, want: []error{redlatch.ErrLost},
+	},
+	{
+		name:    "the lock is found missing at the release and fn fails",
+		fn:      func(c *doCall, _ context.Context) error { c.doAll("DEL", "m"); return errWork },
+		outcome: unprotected, want: []error{redlatch.ErrLost, errWork},
+	},
+	{
+		name: "the lock is found missing by an extension",
+		fn: func(c *doCall, ctx context.Context) error {
+			c.doAll("DEL", "m")
+			return untilCanceled(c, ctx)
+		},
+		outcome: unprotected, want: []error{redlatch.ErrLost},
+	},
+	{
+		name:    "no extension is confirmed",
+		setUp:   func(c *doCall) { c.p.inject("extend", always, failWith(errRefused)) },
+		fn:      untilCanceled,
+		outcome: unprotected, want: []error{redlatch.ErrLost, errNode},
+	},
+	{
+		name: "the lease is lost and the context has ended",
+		fn: func(c *doCall, _ context.Context) error {
+			c.p.machine.Step(time.Hour)
+			c.cancel()
+			return nil
+		},
+		outcome: unprotected, want: []error{redlatch.ErrLost},
+	},
+	{
+		name: "the lease is revoked",
+		fn: func(c *doCall, ctx context.Context) error {
+			c.check(admin.Revoke(c.ctx, c.lock, c.inspect(c.lock).Holders[0].ID))
+			return untilCanceled(c, ctx)
+		},
+		outcome: unprotected, want: []error{redlatch.ErrLost, redlatch.ErrRevoked},
+	},
+	{
+		name:    "the maximum hold time is reached",
+		setUp:   func(c *doCall) { c.lock = redlatch.HoldAtMost(c.lock, time.Minute) },
+		fn:      untilCanceled,
+		outcome: unprotected, want: []error{redlatch.ErrLost, redlatch.ErrOverdue},
+	},
+	{
+		name:    "the fixed TTL expires and fn succeeds",
+		setUp:   func(c *doCall) { c.lock = c.withTTL(c.lock, time.Second) },
+		fn:      func(*doCall, context.Context) error { time.Sleep(2 * time.Second); return nil },
+		outcome: unprotected, want: []error{redlatch.ErrLost, redlatch.ErrExpired},
+	},
+
+	{
+		name: "the lock is busy",
+		setUp: func(c *doCall) {
+			c.eachNode(func(n *node) { n.plantHolder(mutex, time.Second) })
+			c.lock = redlatch.Within(c.lock, 0)
+		},
+		outcome: notRun, want: []error{redlatch.ErrNotRun, redlatch.ErrNotAcquired},
+	},
+	{
+		name: "the lock stays busy until the context ends",
+		setUp: func(c *doCall) {
+			c.eachNode(func(n *node) { n.plantHolder(mutex, 2*time.Second) })
+			c.ctx = c.withTimeout(time.Second)
+		},
+		outcome: notRun, want: []error{redlatch.ErrNotRun, redlatch.ErrNotAcquired, context.DeadlineExceeded},
+	},
+	{
+		name:    "the context has already ended",
+		setUp:   func(c *doCall) { c.cancel() },
+		outcome: notRun, want: []error{redlatch.ErrNotRun, context.Canceled},
+	},
+	{
+		name:    "the nodes are down",
+		setUp:   func(c *doCall) { c.eachNode(func(n *node) { n.crash(sim.KeepAll) }) },
+		outcome: notRun, want: []error{redlatch.ErrNotRun, errNode},
+	},
+	{
+		name:    "the nodes do not reply",
+		setUp:   func(c *doCall) { c.p.partition() },
+		outcome: notRun, want: []error{redlatch.ErrNotRun, errNode, redlatch.ErrTimeout},
+	},
+	{
+		name:    "the provider is closed",
+		setUp:   func(c *doCall) { c.check(c.p.Close()) },
+		outcome: notRun, want: []error{redlatch.ErrNotRun, redlatch.ErrClosed},
+	},
+	{
+		name:    "an argument is invalid",
+		setUp:   func(c *doCall) { c.lock = redlatch.Within(c.lock, -1) },
+		outcome: notRun, want: []error{redlatch.ErrNotRun, redlatch.ErrInvalid},
+	},
+	{
+		name: "the lease ends before fn starts",
+		setUp: func(c *doCall) {
+			c.lock = afterLock{c.lock, func() { c.p.machine.Step(time.Hour) }}
+		},
+		outcome: notRun, want: []error{redlatch.ErrNotRun, redlatch.ErrLost},
+	},
+}
+
+// afterLock is a Locker that calls f before Lock returns.
+type afterLock struct {
+	redlatch.Locker
+	f func()
+}
+
+func (a afterLock) Lock(ctx context.Context) (*redlatch.Lease, error) {
+	defer a.f()
+	return a.Locker.Lock(ctx)
+}
+
+func TestDoOutcomes(t *testing.T) {
+	for _, tt := range doOutcomes {
+		t.Run(tt.name, func(t *testing.T) {
+			runOn1And3(t, func(w *world) {
+				c := &doCall{world: w, p: w.newProcess()}
+				c.lock = c.p.mutex()
+				c.ctx, c.cancel = context.WithCancel(w.ctx)
+				defer c.cancel()
+				if tt.setUp != nil {
+					tt.setUp(c)
+				}
+
+				outcome := notRun
+				err := redlatch.Do(c.ctx, c.lock, func(ctx context.Context) error {
+					time.Sleep(promptly)
+					outcome = unprotected
+					err := tt.fn(c, ctx)
+
+					// The library need not know yet, so ask the nodes.
+					lease, _ := redlatch.FromContext(ctx)
+					isValid := time.Now().Before(lease.ValidUntil()) && !isClosed(lease.Lost())
+					if isValid && w.nodes[0].exists("m") {
+						outcome = protected
+					}
+					return err
+				})
+
+				wantEqual(w, "the outcome", outcome, tt.outcome)
+				w.wantError(err, tt.want...)
+				wantEqual(w, "the error wraps ErrNotRun", errors.Is(err, redlatch.ErrNotRun), outcome == notRun)
+				if outcome != notRun {
+					wantEqual(w, "the error wraps ErrLost", errors.Is(err, redlatch.ErrLost), outcome == unprotected)
+				}
+
+				w.cluster.Heal()
+				time.Sleep(3 * time.Second)
+				w.wantFree(w.newProcess().mutex())
+			})
+		})
+	}
+
+	for name, exit := range map[string]func(){"fn panics": func() { panic(errWork) }, "fn calls Goexit": runtime.Goexit} {
+		runNamed(t, name, 1, func(w *world) {
+			recovered := make(chan any)
+			go func() {
+				defer func() { recovered <- recover() }()
+				_ = redlatch.Do(w.ctx, w.newProcess().mutex(), func(context.Context) error { exit(); return nil })
+				w.Error("Do has returned")
+			}()
+			wantEqual(w, "the panic has reached the caller", <-recovered == errWork, name == "fn panics")
+			w.wantNoKeys()
+		})
+	}
+}
+
+func TestDoReportsAFailedReleaseToTheObserver(t *testing.T) {
+	run(t, 1, func(w *world) {
+		p, events := w.newObservedProcess(redlatch.Options{})
+		p.inject("release", once, failWith(errRefused))
+		w.check(redlatch.Do(w.ctx, p.mutex(), func(context.Context) error { return nil }))
+		w.wantError(events.only(observe.Released).Err, errNode)
+	})
+}
+
+func TestDoReturnsByItsDeadlineWhenTheNodesStall(t *testing.T) {
+	runAllKinds(t, func(w *world, k kind) {
+		p := w.newProcess()
+		took := timed(func() {
+			w.wantError(redlatch.Do(w.withTimeout(time.Second), k.lock(p), func(context.Context) error {
+				time.Sleep(promptly)
+				w.eachNode((*node).Pause)
+				return nil
+			}))
+		})
+		wantEqual(w, "the time that Do took", took, time.Second)
+
+		// Close waits for the release that Do has left running.
+		time.AfterFunc(time.Second, func() { w.eachNode((*node).Resume) })
+		took = timed(func() { w.wantError(p.Close()) })
+		wantBetween(w, "the time that Close took", took, time.Second, time.Second+promptly)
+		w.wantNoKeys()
+	})
+}

@@ -1,0 +1,197 @@
+package virtual_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/redlatch/redlatch"
+	"github.com/redlatch/redlatch/admin"
+	"github.com/redlatch/redlatch/core"
+	"github.com/redlatch/redlatch/internal/tuning"
+	"github.com/redlatch/redlatch/owned"
+	"github.com/redlatch/redlatch/tests/sim"
+)
+
+const (
+	wrongPassword = sim.ReplyError("WRONGPASS invalid username-password pair or user is disabled.")
+	outOfMemory   = sim.ReplyError("OOM command not allowed when used memory > 'maxmemory'.")
+)
+
+var nodeErrors = []struct {
+	name      string
+	fault     fault
+	temporary bool
+}{
+	{"connection refused", failWith(errRefused), true},
+	{"connection broken", failWith(errBroken), true},
+	{"proxy cannot connect", replyWith(sim.ReplyError("ERR Connection refused")), true},
+	{"LOADING", replyWith(sim.ReplyError("LOADING Redis is loading the dataset in memory")), true},
+	{"READONLY", replyWith(sim.ReplyError("READONLY You can't write against a read only replica.")), true},
+	{"OOM", replyWith(outOfMemory), true},
+	{"WRONGPASS", failWith(wrongPassword), false},
+	{"NOPERM", replyWith(sim.ReplyError("NOPERM this user has no permissions to run the 'evalsha' command")), false},
+}
+
+func TestFailingNodesAreNotMistakenForContention(t *testing.T) {
+	for _, tt := range nodeErrors {
+		t.Run(tt.name, func(t *testing.T) {
+			runKinds(t, []kind{mutex, permit}, func(w *world, k kind) {
+				for _, adapt := range adapters {
+					p := w.newProcessOn(adapt, redlatch.Options{})
+					p.inject(anyScript, always, tt.fault)
+					w.wantError(w.tryLockError(k.lock(p)), errNode)
+
+					err := w.wait(k.lock(p)).result(claimWindow)
+					w.wantError(err, errNode)
+					var nodeErr *redlatch.NodeError
+					wantEqual(w, "Temporary", errors.As(err, &nodeErr) && nodeErr.Temporary(), tt.temporary)
+					w.check(p.Close())
+				}
+			}, 1, 3)
+		})
+	}
+}
+
+func TestWaitForReadyWaitsOutOnlyTemporaryFailures(t *testing.T) {
+	for _, tt := range nodeErrors {
+		runNamed(t, tt.name, 1, func(w *world) {
+			p := w.newProcess()
+			recoverNode := p.inject("acquire", always, tt.fault)
+			call := w.wait(redlatch.WaitForReady(p.mutex()))
+			if !tt.temporary {
+				w.wantError(call.result(atOnce), errNode)
+				return
+			}
+
+			limited := w.wait(redlatch.Within(redlatch.WaitForReady(p.Mutex("other")), time.Second))
+			w.wantError(limited.result(time.Second), errNode, context.DeadlineExceeded)
+			time.Sleep(3 * time.Second)
+			recoverNode()
+			w.release(call.granted(3 * tuning.MaxBackoff))
+		})
+	}
+}
+
+// An operator may yet fix even a wrong password, and a waiter that gave up would lose its place.
+func TestWaiterRidesOutFailuresOfTheNodes(t *testing.T) {
+	for _, tt := range nodeErrors {
+		runNamed(t, tt.name, 1, func(w *world) {
+			lease, p := w.lock(w.newProcess().mutex()), w.newProcess()
+			next := w.wait(p.mutex())
+			recoverNode := p.inject(anyScript, always, tt.fault)
+			time.Sleep(5 * time.Second)
+			w.release(lease)
+
+			recoverNode()
+			w.release(next.granted(maxPoll + promptly))
+		})
+	}
+}
+
+func TestWaiterStopsWhenItsRedisClientIsClosed(t *testing.T) {
+	runAllKinds(t, func(w *world, k kind) {
+		w.lock(k.rival(w.newProcess()))
+		p := w.newProcess()
+		next := w.wait(redlatch.WaitForReady(k.lock(p)))
+		p.inject(anyScript, always, failWith(core.ErrClosed))
+		w.wantError(next.result(maxPoll+promptly), errNode, redlatch.ErrClosed)
+
+		time.Sleep(time.Minute)
+		wantEqual(w, "tries to leave the queue", p.calls("release"), len(w.nodes))
+	})
+}
+
+func TestErrorNamesOnlyTheNodesThatFailed(t *testing.T) {
+	for name, setUpFirst := range map[string]func(*conn){
+		"healthy": func(*conn) {},
+		"slow":    func(c *conn) { c.setRoundTrip(time.Second) },
+		"down":    func(c *conn) { c.inject(anyScript, always, failWith(errRefused)) },
+	} {
+		runNamed(t, "the first is "+name, 3, func(w *world) {
+			p := w.newProcess()
+			setUpFirst(p.conns[0])
+			p.conns[1].inject(anyScript, always, failWith(wrongPassword))
+			p.conns[2].inject(anyScript, always, failWith(wrongPassword))
+
+			err := w.wait(redlatch.WaitForReady(p.mutex())).result(claimWindow)
+			w.wantError(err, errNode)
+			w.wantMessage(err, `mutex "m"`, "node 1 (redis-1): WRONGPASS", "node 2 (redis-2): WRONGPASS")
+			wantEqual(w, "node 0 is blamed", strings.Contains(err.Error(), "node 0"), false)
+		})
+	}
+}
+
+func TestInterruptedCallBlamesOnlySilentNodes(t *testing.T) {
+	run(t, 3, func(w *world) {
+		p := w.newProcess()
+		w.nodes[1].Pause()
+		w.nodes[2].Pause()
+
+		_, err := p.mutex().Lock(w.withTimeout(time.Second))
+		w.wantError(err, context.DeadlineExceeded, errNode, redlatch.ErrTimeout)
+		w.wantMessage(err, "node 1", "node 2")
+		wantEqual(w, "node 0 is blamed", strings.Contains(err.Error(), "node 0"), false)
+	})
+}
+
+func TestPermissionErrorNamesTheCommandAndTheKeys(t *testing.T) {
+	run(t, 1, func(w *world) {
+		p := w.newProcess()
+		p.inject("acquire", always, func(b batch) ([]any, error) {
+			head, _, _ := strings.Cut(b.calls[0].source, "redis.call('HMGET'")
+			return replyWith(sim.ReplyError(fmt.Sprintf( // as Redis 7.0 words it
+				"ERR The user executing the script can't run this command or subcommand script: %040d, on @user_script:%d.",
+				0, 1+strings.Count(head, "\n"))))(b)
+		})
+		w.wantMessage(w.tryLockError(p.mutex()), "HMGET", `"m" "{m}:state" "{m}:queue" "{m}:waiters"`)
+	})
+}
+
+func TestKeyOfTheWrongTypeIsReportedAtOnce(t *testing.T) {
+	runAllKinds(t, func(w *world, k kind) {
+		w.doAll("SET", k.stateKey(), "another program's data", "PX", "60000")
+		err := w.wait(redlatch.WaitForReady(k.lock(w.newProcess()))).result(atOnce)
+		w.wantError(err, errNode)
+		w.wantMessage(err, "WRONGTYPE", k.holdersKey, k.stateKey())
+	})
+}
+
+func TestMalformedReplyIsNeverAGrant(t *testing.T) {
+	one := int64(1)
+	for _, reply := range []any{nil, "OK", []any{}, []any{"1"}, int64(7), []any{one, one, one, one, one, one}} {
+		runNamed(t, fmt.Sprint(reply), 1, func(w *world) {
+			p := w.newProcess()
+			p.inject(anyScript, always, replyWith(reply))
+			w.wantError(w.tryLockError(p.mutex()), errNode, redlatch.ErrInvalid)
+
+			_, err := admin.Inspect(w.ctx, p.mutex())
+			w.wantError(err, errNode, redlatch.ErrInvalid)
+			_, err = owned.New(p.Client(), "m").Get(w.ctx)
+			w.wantError(err, errNode, redlatch.ErrInvalid)
+		})
+	}
+}
+
+func TestPingReportsWhetherLocksWork(t *testing.T) {
+	for name, trouble := range map[string]sim.Fault{"full": sim.OutOfMemory, "read-only": sim.NodeDemoted} {
+		runNamed(t, name, 3, func(w *world) {
+			p := w.newProcess()
+			concurrently(5, func(int) { w.wantError(p.Ping(w.ctx)) })
+			time.Sleep(promptly)
+			w.wantNoKeys()
+
+			w.nodes[0].Trouble(trouble)
+			w.wantError(p.Ping(w.ctx))
+			w.nodes[1].Trouble(trouble)
+			w.wantError(p.Ping(w.ctx), errNode)
+
+			w.cluster.Heal()
+			w.check(p.Shutdown(w.ctx))
+			w.wantError(p.Ping(w.ctx), redlatch.ErrClosed)
+		})
+	}
+}

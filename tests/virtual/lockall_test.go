@@ -1,0 +1,136 @@
+package virtual_test
+
+import (
+	"context"
+	"testing"
+	"time"
+
+	"github.com/redlatch/redlatch"
+)
+
+func (p *process) mutexes(names ...string) (lockers []redlatch.Locker) {
+	for _, name := range names {
+		lockers = append(lockers, p.w.refereed(p.Mutex(name)))
+	}
+	return lockers
+}
+
+func (w *world) lockAll(lockers ...redlatch.Locker) *redlatch.Lease {
+	w.Helper()
+	lease, err := redlatch.LockAll(w.withTimeout(time.Minute), lockers...)
+	w.check(err)
+	return lease
+}
+
+func (w *world) waitForAll(lockers ...redlatch.Locker) *waiter {
+	return w.waitFor(func(ctx context.Context) (*redlatch.Lease, error) { return redlatch.LockAll(ctx, lockers...) })
+}
+
+// opaque is a Locker that does not reveal which lock it wraps.
+type opaque struct{ redlatch.Locker }
+
+func TestLockAllTakesFreeLocksInAboutOneRoundTrip(t *testing.T) {
+	run(t, 1, func(w *world) {
+		p := w.newProcess()
+		p.setRoundTrip(100 * ms)
+		names := numberedNames("lock-", 200)
+
+		var lease *redlatch.Lease
+		wantBetween(w, "the time to lock", timed(func() { lease = w.lockAll(p.mutexes(names...)...) }), 100*ms, 250*ms)
+		for i, member := range lease.Members() {
+			wantEqual(w, "a member's name", member.Name(), names[i])
+		}
+		wantBetween(w, "the time to release", timed(func() { w.release(lease) }), 100*ms, 250*ms)
+		w.wantNoKeys()
+	})
+}
+
+func TestLockAllInOppositeOrdersDoesNotDeadlock(t *testing.T) {
+	runOn1And3(t, func(w *world) {
+		orders := [][]string{{"x", "y", "z"}, {"z", "y", "x"}, {"z", "x"}}
+		processes := w.newProcesses(len(orders))
+		concurrently(len(orders), func(i int) {
+			for range 10 {
+				lease := w.lockAll(processes[i].mutexes(orders[i]...)...)
+				time.Sleep(promptly)
+				w.wantError(lease.Release(w.ctx))
+			}
+		})
+	})
+}
+
+func TestLockAllWaitsOnlyWhileHoldingEarlierLocks(t *testing.T) {
+	runOn1And3(t, func(w *world) {
+		other := w.newProcess()
+		busy := w.lock(other.Mutex("b"))
+		call := w.waitForAll(w.newProcess().mutexes("c", "b", "a")...)
+
+		w.wantBusy(other.Mutex("a"))
+		w.wantFree(other.Mutex("c"))
+		w.release(busy)
+		w.release(call.granted(promptly))
+	})
+}
+
+func TestLockAllThatTimesOutHoldsNothing(t *testing.T) {
+	runOn1And3(t, func(w *world) {
+		other := w.newProcess()
+		a, _ := w.lock(other.Mutex("a")), w.lock(other.Mutex("c"))
+		time.AfterFunc(200*ms, func() { w.release(a) })
+
+		took := timed(func() {
+			_, err := redlatch.LockAll(w.withTimeout(300*ms), w.newProcess().mutexes("c", "b", "a")...)
+			w.wantError(err, redlatch.ErrNotAcquired, context.DeadlineExceeded)
+		})
+		wantEqual(w, "the time for all members together", took, 300*ms)
+		time.Sleep(promptly)
+		w.wantFree(other.Mutex("a"))
+		w.wantFree(other.Mutex("b"))
+	})
+}
+
+func TestLockAllEndsWithAnyMember(t *testing.T) {
+	run(t, 1, func(w *world) {
+		p := w.newProcess()
+		lease := w.lockAll(p.mutexes("a", "b")...)
+		time.Sleep(2 * expiry)
+		w.wantLive(lease)
+
+		w.doAll("DEL", "b")
+		w.awaitEnd(lease)
+		w.wantEnded(lease, redlatch.ErrLost)
+		w.wantLive(lease.Members()[0])
+		w.wantError(lease.Release(w.ctx), redlatch.ErrLost)
+		w.wantFree(p.Mutex("a"))
+	})
+}
+
+func TestLockAllEndsBeforeAnyMemberIsReleased(t *testing.T) {
+	run(t, 1, func(w *world) {
+		p := w.newProcess()
+		lease := w.lockAll(p.mutexes("a", "b")...)
+		bound := lease.Bind(w.ctx)
+		p.inject("release", always, before(func() { w.wantError(context.Cause(bound), redlatch.ErrReleased) }))
+		w.release(lease.Members()[1], lease)
+	})
+}
+
+func TestLockAllFailsIfAMemberIsLostMeanwhile(t *testing.T) {
+	runNamed(t, "while it waits", 1, func(w *world) {
+		w.lock(w.newProcess().Mutex("b"))
+		call := w.waitForAll(w.newProcess().mutexes("a", "b")...)
+		w.doAll("DEL", "a")
+		w.wantError(call.result(cadence), redlatch.ErrLost)
+	})
+
+	runNamed(t, "just before it returns", 1, func(w *world) {
+		p := w.newProcess()
+		last := afterLock{p.Mutex("b"), func() {
+			w.doAll("DEL", "a")
+			time.Sleep(cadence + promptly)
+		}}
+		_, err := redlatch.LockAll(w.ctx, opaque{p.Mutex("a")}, last)
+		w.wantError(err, redlatch.ErrLost)
+		w.wantFree(p.Mutex("b"))
+	})
+}

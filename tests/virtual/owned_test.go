@@ -1,0 +1,390 @@
+package virtual_test
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/redlatch/redlatch"
+	"github.com/redlatch/redlatch/admin"
+	"github.com/redlatch/redlatch/core"
+	"github.com/redlatch/redlatch/owned"
+	"github.com/redlatch/redlatch/tests/sim"
+)
+
+// secret is the data of every owned lock. It includes bytes that are not text.
+const secret = "top secret\x00\xff"
+
+const recordKey = "{m}:owner"
+
+func (p *process) owned() *owned.Lock { return owned.New(p.Client(), "m") }
+
+// own acquires the owned lock, which must be free, in the given process.
+func (w *world) own(p *process, owner string, ttl time.Duration) owned.Record {
+	w.Helper()
+	record, err := p.owned().Acquire(w.ctx, owner, ttl, []byte(secret))
+	w.check(err)
+	time.Sleep(promptly)
+	return record
+}
+
+func errorOf(_ owned.Record, err error) error { return err }
+
+func (w *world) wantRecord(got, want owned.Record) {
+	w.Helper()
+	describe := func(r owned.Record) string { return fmt.Sprintf("%q %q %d", r.Owner, r.Data, r.Token) }
+	wantEqual(w, "the record", describe(got), describe(want))
+}
+
+// wantHeldBy checks that err reports holder, without revealing its data.
+func (w *world) wantHeldBy(err error, holder owned.Record, sameOwner bool) {
+	w.Helper()
+	w.wantError(err, redlatch.ErrNotAcquired)
+	var held *owned.HeldError
+	if !errors.As(err, &held) {
+		w.Fatalf("got the error %v, want a HeldError", err)
+	}
+	w.wantRecord(held.Holder, holder)
+	wantEqual(w, "SameOwner", held.SameOwner, sameOwner)
+	w.wantMessage(err, holder.Owner)
+	wantEqual(w, "the message has the data", strings.Contains(fmt.Sprintf("%+v", err), "secret"), false)
+}
+
+func (w *world) wantOwner(want owned.Record) {
+	w.Helper()
+	got, err := w.newProcess().owned().Get(w.ctx)
+	w.check(err)
+	w.wantRecord(got, want)
+}
+
+func (w *world) wantNotLocked() {
+	w.Helper()
+	w.wantError(errorOf(w.newProcess().owned().Get(w.ctx)), owned.ErrNotLocked)
+}
+
+func TestOwnedLockCanBeReleasedByAnotherProcess(t *testing.T) {
+	for name, leave := range map[string]func(*process){"killed": (*process).kill, "closed": func(p *process) { _ = p.Close() }} {
+		t.Run(name, func(t *testing.T) {
+			runOn1And3(t, func(w *world) {
+				p, start := w.newProcess(), time.Now()
+				record := w.own(p, "alice", time.Minute)
+				w.wantRecord(record, owned.Record{Owner: "alice", Data: []byte(secret), Token: max(record.Token, 1)})
+				wantEqual(w, "validity", record.ValidUntil.Sub(start), core.Validity(time.Minute))
+				leave(p)
+
+				time.Sleep(time.Minute - time.Second)
+				w.wantOwner(record)
+				w.check(w.newProcess().owned().Release(w.ctx, "alice"))
+				w.wantNotLocked()
+				w.wantNoKeys()
+			})
+		})
+	}
+}
+
+func TestOwnedLockExpires(t *testing.T) {
+	for _, ttl := range []time.Duration{time.Second, time.Minute} {
+		t.Run(ttl.String(), func(t *testing.T) {
+			runOn1And3(t, func(w *world) {
+				p, start := w.newProcess(), time.Now()
+				w.own(p, "alice", ttl)
+				record, err := p.owned().Get(w.ctx)
+				w.check(err)
+				wantBetween(w, "validity", record.ValidUntil.Sub(start), core.Validity(ttl)-promptly, ttl-promptly/2)
+
+				next := w.wait(w.newProcessWith(rarelyPolls).mutex())
+				w.release(next.granted(ttl))
+				wantBetween(w, "the next holder's wait", next.returnedAt.Sub(start), ttl, ttl+2*promptly)
+				w.wantNotLocked()
+				wantEqual(w, "the record exists", w.nodes[0].exists(recordKey), false)
+			})
+		})
+	}
+}
+
+func TestOwnedLockReportsItsHolder(t *testing.T) {
+	runOn1And3(t, func(w *world) {
+		lock := w.newProcess().owned()
+		w.wantError(lock.Release(w.ctx, "alice"), owned.ErrNotLocked)
+		w.wantError(errorOf(lock.Renew(w.ctx, "alice", time.Minute)), owned.ErrNotLocked)
+		w.wantError(errorOf(lock.ForceRelease(w.ctx)), owned.ErrNotLocked)
+		w.wantNoKeys()
+
+		record := w.own(w.newProcess(), "alice-2", time.Minute)
+		w.wantHeldBy(errorOf(lock.Acquire(w.ctx, "alice-2", time.Second, nil)), record, true)
+		w.wantHeldBy(errorOf(lock.Acquire(w.ctx, "alice", time.Second, nil)), record, false)
+		w.wantHeldBy(errorOf(lock.Renew(w.ctx, "alice", time.Second)), record, false)
+		w.wantHeldBy(lock.Release(w.ctx, "alice"), record, false)
+
+		time.Sleep(expiry)
+		removed, err := lock.ForceRelease(w.ctx)
+		w.check(err)
+		w.wantRecord(removed, record)
+		w.wantNotLocked()
+	})
+}
+
+func TestOwnedLockAndMutexExcludeEachOther(t *testing.T) {
+	runOn1And3(t, func(w *world) {
+		p := w.newProcess()
+		lease := w.lock(p.mutex())
+		w.wantHeldBy(errorOf(p.owned().Acquire(w.ctx, "alice", time.Minute, nil)), owned.Record{}, false)
+		w.wantHeldBy(errorOf(p.owned().ForceRelease(w.ctx)), owned.Record{}, false)
+		w.wantOwner(owned.Record{})
+		last := lease.Token()
+		w.release(lease)
+
+		w.stepClocks(-2 * time.Second)
+		record := w.own(p, "alice", time.Minute)
+		wantEqual(w, "the token has risen", record.Token > last, true)
+		w.wantBusy(p.mutex())
+
+		next := w.wait(w.newProcessWith(rarelyPolls).mutex())
+		w.check(p.owned().Release(w.ctx, "alice"))
+		wantEqual(w, "the token has risen", next.granted(promptly).Token() > record.Token, true)
+	})
+}
+
+func TestOwnedLocksTokenIsKeptForTheRetention(t *testing.T) {
+	runOn1And3(t, func(w *world) {
+		p := w.newProcess()
+		record := w.own(p, "alice", time.Minute)
+		w.check(p.owned().Release(w.ctx, "alice"))
+		time.Sleep(retention - time.Second)
+		w.wantTokenOnMajority(mutex, record.Token)
+		time.Sleep(time.Second)
+		w.wantNoKeys()
+
+		record = w.own(p, "alice", time.Minute)
+		time.Sleep(time.Minute + retention - time.Second)
+		w.wantTokenOnMajority(mutex, record.Token)
+	})
+}
+
+func TestRenewSetsALongerOrShorterTTL(t *testing.T) {
+	runOn1And3(t, func(w *world) {
+		record, lock := w.own(w.newProcess(), "alice", time.Second), w.newProcess().owned()
+		next := w.wait(w.newProcessWith(rarelyPolls).mutex())
+		renewed, err := lock.Renew(w.ctx, "alice", time.Minute)
+		w.check(err)
+		w.wantRecord(renewed, record)
+		w.wantNear("ValidUntil", renewed.ValidUntil, time.Now().Add(core.Validity(time.Minute)))
+
+		time.Sleep(expiry)
+		w.wantOwner(record)
+		w.wantTokenOnMajority(mutex, record.Token)
+		renewed, err = lock.Renew(w.ctx, "alice", time.Second)
+		w.check(err)
+		w.release(next.granted(time.Second + promptly))
+		wantEqual(w, "the next holder came after ValidUntil", next.returnedAt.After(renewed.ValidUntil), true)
+	})
+}
+
+func TestRenewNeverAcquiresTheLock(t *testing.T) {
+	runOn1And3(t, func(w *world) {
+		p := w.newProcess()
+		w.own(p, "alice", time.Minute)
+		p.inject("renew", once, before(func() { w.doAll("DEL", "m") }))
+		w.wantError(errorOf(p.owned().Renew(w.ctx, "alice", time.Minute)), owned.ErrNotLocked)
+		w.wantFree(p.mutex())
+
+		// The record that is left belongs to no later holder.
+		w.lock(p.mutex())
+		w.wantOwner(owned.Record{})
+	})
+}
+
+func TestDelayedCallsDoNotAffectALaterAcquisitionByTheSameOwner(t *testing.T) {
+	runOn1And3(t, func(w *world) {
+		p := w.newProcess()
+		w.own(p, "alice", time.Second)
+		w.check(errorOf(p.owned().Renew(w.ctx, "alice", time.Second)))
+		w.check(p.owned().Release(w.ctx, "alice"))
+		for _, script := range []string{"commit", "renew"} {
+			w.replay(p.sentCalls(script))
+			w.wantNotLocked()
+		}
+
+		record := w.own(w.newProcess(), "alice", time.Minute)
+		w.replay(p.sentCalls(anyScript))
+		time.Sleep(time.Minute - time.Second)
+		w.wantOwner(record)
+	})
+}
+
+func TestDelayedCallsDoNotUndoALaterRenewal(t *testing.T) {
+	runOn1And3(t, func(w *world) {
+		p, other := w.newProcess(), w.newProcess()
+		record := w.own(p, "alice", time.Second)
+		p.inject("renew", once, delayRequest(100*ms))
+		short := w.inBackground(func() error { return errorOf(p.owned().Renew(w.ctx, "alice", time.Second)) })
+		w.check(errorOf(other.owned().Renew(w.ctx, "alice", time.Minute)))
+		w.wantError(short.result(time.Second))
+
+		w.replay(p.sentCalls(anyScript))
+		time.Sleep(time.Minute - time.Second)
+		w.wantOwner(record)
+	})
+}
+
+func TestDelayedCommitDoesNotUndoAShorterTTL(t *testing.T) {
+	run(t, 1, func(w *world) {
+		p := w.newProcess()
+		w.own(p, "alice", time.Minute)
+		w.check(errorOf(p.owned().Renew(w.ctx, "alice", time.Second)))
+		w.replay(p.sentCalls("commit"))
+		time.Sleep(time.Second)
+		w.wantNotLocked()
+	})
+}
+
+func TestOwnedLockCallsMayRunTwice(t *testing.T) {
+	runOn1And3(t, func(w *world) {
+		p := w.newProcess()
+		p.inject(anyScript, always, runTwice)
+		record := w.own(p, "alice", time.Second)
+		w.check(errorOf(p.owned().Renew(w.ctx, "alice", time.Minute)))
+		time.Sleep(expiry)
+		w.wantOwner(record)
+		w.check(p.owned().Release(w.ctx, "alice"))
+		w.wantNotLocked()
+	})
+}
+
+func TestOneOfSeveralSimultaneousOwnersWins(t *testing.T) {
+	runOn1And3(t, func(w *world) {
+		processes := w.newProcesses(4)
+		for range 10 {
+			var winners atomic.Int64
+			concurrently(len(processes), func(i int) {
+				if err := errorOf(processes[i].owned().Acquire(w.ctx, fmt.Sprint("owner-", i), time.Minute, nil)); err == nil {
+					winners.Add(1)
+				} else {
+					w.wantMessage(err, `held by "owner-`)
+				}
+			})
+			wantEqual(w, "winners", winners.Load(), 1)
+			w.check(errorOf(processes[0].owned().ForceRelease(w.ctx)))
+			time.Sleep(time.Second)
+		}
+	})
+}
+
+func TestProcessThatDiesDuringAcquireBlocksTheLockOnlyBriefly(t *testing.T) {
+	runOn1And3(t, func(w *world) {
+		dying, p := w.newProcess(), w.newProcess()
+		dying.inject("commit", once, before(dying.kill))
+		w.wantError(errorOf(dying.owned().Acquire(w.ctx, "alice", time.Hour, nil)), errNode, redlatch.ErrTimeout)
+		w.wantHeldBy(errorOf(p.owned().Acquire(w.ctx, "bob", time.Minute, nil)), owned.Record{}, false)
+
+		time.Sleep(2 * timeout)
+		w.own(p, "bob", time.Minute)
+	})
+}
+
+func TestAcquireThatCannotCommitLeavesNothingBehind(t *testing.T) {
+	for name, tt := range map[string]struct {
+		fault func(*world) fault
+		want  error
+	}{
+		"nodes fail":    {func(*world) fault { return failWith(errRefused) }, errNode},
+		"lock vanishes": {func(w *world) fault { return before(func() { w.doAll("DEL", "m") }) }, redlatch.ErrLost},
+		"reply is late": {func(*world) fault { return delayReply(150 * ms) }, redlatch.ErrLost},
+	} {
+		t.Run(name, func(t *testing.T) {
+			runOn1And3(t, func(w *world) {
+				p := w.newProcess()
+				p.inject("commit", once, tt.fault(w))
+				w.wantError(errorOf(p.owned().Acquire(w.ctx, "alice", 100*ms, nil)), tt.want)
+				time.Sleep(promptly)
+				w.wantFree(w.newProcess().mutex())
+			})
+		})
+	}
+}
+
+func TestOwnedLockSurvivesTheLossOfAMinority(t *testing.T) {
+	run(t, 3, func(w *world) {
+		p := w.newProcess()
+		w.nodes[0].crash(sim.KeepNone)
+		record := w.own(p, "alice", time.Minute)
+		w.nodes[0].Restart(0)
+		w.nodes[0].plantHolder(mutex, 100*time.Second)
+		w.wantOwner(record)
+		w.check(errorOf(p.owned().Renew(w.ctx, "alice", time.Minute)))
+
+		// With a second node gone, the other two disagree, and only the missing one could tell.
+		w.nodes[1].crash(sim.KeepAll)
+		w.wantError(errorOf(p.owned().Get(w.ctx)), errNode)
+		w.nodes[0].do("DEL", "m")
+		w.wantOwner(record)
+		w.wantError(errorOf(p.owned().Renew(w.ctx, "alice", time.Minute)), errNode)
+
+		w.nodes[1].Restart(0)
+		w.check(p.owned().Release(w.ctx, "alice"))
+		w.wantNotLocked()
+	})
+}
+
+func TestOwnedLockOnAMinorityIsNotHeld(t *testing.T) {
+	run(t, 3, func(w *world) {
+		p := w.newProcess()
+		w.own(p, "alice", time.Minute)
+		w.nodes[1].do("PEXPIRE", "m", "20000")
+		w.nodes[2].do("PEXPIRE", "m", "10000")
+		record, err := p.owned().Get(w.ctx)
+		w.check(err)
+		wantBetween(w, "validity", time.Until(record.ValidUntil), 19*time.Second, 20*time.Second)
+
+		time.Sleep(20 * time.Second)
+		w.wantNotLocked()
+		w.own(p, "bob", time.Minute)
+	})
+}
+
+func TestOwnedLockCanBeInspectedAndRevoked(t *testing.T) {
+	runOn1And3(t, func(w *world) {
+		p := w.newProcess()
+		record := w.own(p, "alice", time.Minute)
+		wantEqual(w, "the token", w.onlyHolder(p.mutex()).Token, record.Token)
+
+		w.revoke(p.mutex())
+		w.wantError(errorOf(p.owned().Renew(w.ctx, "alice", time.Minute)), owned.ErrNotLocked)
+		w.wantBusy(p.mutex())
+		w.check(p.owned().Release(w.ctx, "alice"))
+		w.wantFree(p.mutex())
+
+		w.own(p, "alice", time.Minute)
+		w.check(admin.RevokeNow(w.ctx, p.mutex(), w.onlyHolder(p.mutex()).ID))
+		w.wantNotLocked()
+		w.wantOwner(w.own(p, "bob", time.Minute))
+	})
+}
+
+func TestOwnedLockRejectsInvalidArguments(t *testing.T) {
+	run(t, 1, func(w *world) {
+		p := w.newProcess()
+		lock, longestOwner := p.owned(), strings.Repeat("x", owned.MaxOwnerSize)
+		for _, err := range []error{
+			errorOf(lock.Acquire(w.ctx, "", time.Minute, nil)),
+			errorOf(lock.Acquire(w.ctx, longestOwner+"x", time.Minute, nil)),
+			errorOf(lock.Acquire(w.ctx, "alice", 0, nil)),
+			errorOf(lock.Acquire(w.ctx, "alice", -time.Second, nil)),
+			errorOf(lock.Acquire(w.ctx, "alice", time.Minute, make([]byte, owned.MaxDataSize+1))),
+			errorOf(lock.Renew(w.ctx, "", time.Minute)),
+			errorOf(lock.Renew(w.ctx, "alice", 0)),
+			lock.Release(w.ctx, ""),
+		} {
+			w.wantError(err, redlatch.ErrInvalid)
+		}
+		wantEqual(w, "calls", p.calls(anyScript), 0)
+
+		w.check(errorOf(lock.Acquire(w.ctx, longestOwner, time.Minute, make([]byte, owned.MaxDataSize))))
+		w.check(p.Close())
+		w.wantError(errorOf(lock.Get(w.ctx)), redlatch.ErrClosed)
+		w.wantError(errorOf(lock.Acquire(w.ctx, "alice", time.Minute, nil)), redlatch.ErrClosed)
+	})
+}

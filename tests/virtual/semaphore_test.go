@@ -1,0 +1,250 @@
+package virtual_test
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/redlatch/redlatch"
+	"github.com/redlatch/redlatch/internal/tuning"
+)
+
+func (w *world) wantAvailable(s *redlatch.Semaphore, want int) {
+	w.Helper()
+	got, err := s.Available(w.ctx)
+	w.check(err)
+	wantEqual(w, "available permits", got, want)
+}
+
+func TestSemaphoreGrantsUpToItsLimit(t *testing.T) {
+	const limit = 5
+	run(t, 1, func(w *world) {
+		processes := w.newProcesses(2)
+		s := processes[0].semaphore(limit)
+
+		var leases []*redlatch.Lease
+		var lastToken int64
+		for i := range limit {
+			w.wantAvailable(s, limit-i)
+			lease := w.tryLock(processes[i%2].permits(1, limit))
+			wantEqual(w, "the slot", lease.Slot(), i)
+			wantEqual(w, "the token has risen", lease.Token() > lastToken, true)
+			leases, lastToken = append(leases, lease), lease.Token()
+		}
+		time.Sleep(2 * expiry)
+		w.wantBusy(s.Locker())
+		w.wantAvailable(s, 0)
+
+		w.release(leases[3], leases[1])
+		leases[1], leases[3] = w.tryLock(s.Locker()), w.lock(s.Locker())
+		wantEqual(w, "the reused slots", fmt.Sprint(leases[1].Slot(), leases[3].Slot()), "1 3")
+		w.release(leases...)
+		w.wantAvailable(s, limit)
+	})
+}
+
+func TestSemaphoreUsesOnlyTheFirstNode(t *testing.T) {
+	run(t, 3, func(w *world) {
+		p := w.newProcess()
+		lease, err := p.semaphore(2).Acquire(w.ctx)
+		w.check(err)
+		time.Sleep(expiry)
+		w.release(lease)
+		wantEqual(w, "calls to the other nodes", p.calls(anyScript)-p.conns[0].calls(anyScript), 0)
+
+		w.nodes[0].Pause()
+		_, err = p.semaphore(2).TryAcquire(w.ctx)
+		w.wantError(err, errNode, redlatch.ErrTimeout)
+		_, err = p.semaphore(2).Available(w.ctx)
+		w.wantError(err, errNode, redlatch.ErrTimeout)
+	})
+}
+
+func TestFreePermitsAreAcquiredTogether(t *testing.T) {
+	const callers = 100
+	run(t, 1, func(w *world) {
+		p := w.newProcess()
+		p.setRoundTrip(50 * ms)
+		slots := make([]int, callers)
+		took := timed(func() { concurrently(callers, func(i int) { slots[w.lock(p.permits(1, 1000)).Slot()]++ }) })
+
+		const roundTrips = callers/tuning.MaxWaitersPerLock + 2
+		wantBetween(w, "the time for all permits", took, 50*ms, roundTrips*60*ms+promptly)
+		for _, holders := range slots {
+			wantEqual(w, "holders of a slot", holders, 1)
+		}
+	})
+}
+
+func TestReleasedPermitsGoToAsManyWaitersAsFit(t *testing.T) {
+	run(t, 1, func(w *world) {
+		lease := w.lock(w.newProcess().permits(2, 2))
+		queue := w.waitInNewProcesses(3, func(p *process) redlatch.Locker { return p.permits(1, 2) }, rarelyPolls)
+
+		w.release(lease)
+		first, second := queue[0].granted(promptly), queue[1].granted(promptly)
+		w.wantWaiting(queue[2])
+		w.release(second)
+		w.release(first, queue[2].granted(promptly))
+	})
+}
+
+func TestNewcomerMayTakeAPermitBesideANotifiedWaiter(t *testing.T) {
+	run(t, 1, func(w *world) {
+		lease, slow := w.lock(w.newProcess().permits(2, 2)), w.newProcessWith(rarelyPolls)
+		next := w.wait(slow.permits(1, 2))
+		slow.machine.Pause(false)
+		w.release(lease)
+
+		lease = w.tryLock(w.newProcess().permits(1, 2))
+		w.wantBusy(w.newProcess().permits(1, 2))
+		slow.machine.Resume()
+		w.release(lease, next.granted(promptly))
+	})
+}
+
+func TestSeveralPermitsAreHeldUnderOneLease(t *testing.T) {
+	run(t, 1, func(w *world) {
+		s := w.newProcess().semaphore(5)
+		_, err := s.AcquireN(w.ctx, 6)
+		w.wantError(err, redlatch.ErrInvalid)
+		three, err := s.AcquireN(w.ctx, 3)
+		w.check(err)
+		_, err = s.TryAcquireN(w.ctx, 3)
+		w.wantError(err, redlatch.ErrNotAcquired)
+		time.Sleep(2 * expiry)
+		w.wantAvailable(s, 2)
+
+		two, err := s.TryAcquireN(w.ctx, 2)
+		w.check(err)
+		wantEqual(w, "the slots", fmt.Sprint(three.Slot(), two.Slot()), "0 1")
+		w.release(three)
+		w.wantAvailable(s, 3)
+		w.release(two)
+		w.wantAvailable(s, 5)
+	})
+}
+
+func TestLargeRequestIsNotOvertakenBySmallOnes(t *testing.T) {
+	run(t, 1, func(w *world) {
+		p := w.newProcessWith(rarelyPolls)
+		first, second := w.lock(p.permits(1, 3)), w.lock(p.permits(1, 3))
+		queue := []*waiter{w.wait(p.permits(3, 3)), w.wait(w.newProcess().permits(1, 3))}
+		w.wantBusy(p.permits(1, 3))
+
+		w.release(first)
+		w.wantWaiting(queue...)
+		w.release(second)
+		w.wantServedInOrder(queue, promptly)
+	})
+}
+
+func TestSeveralPermitsSurviveARepeatedAcquireAndAMinimumHoldTime(t *testing.T) {
+	run(t, 1, func(w *world) {
+		p := w.newProcess()
+		p.inject("acquire", once, runTwice)
+		lease := w.lock(redlatch.HoldAtLeast(p.permits(3, 4), time.Second))
+		w.release(lease)
+		w.wantAvailable(p.semaphore(4), 1)
+
+		beside := w.tryLock(p.permits(1, 4))
+		wantEqual(w, "the slots", fmt.Sprint(lease.Slot(), beside.Slot()), "0 1")
+		time.Sleep(time.Second)
+		w.wantAvailable(p.semaphore(4), 3)
+		wantEqual(w, "the slot after the minimum", w.tryLock(p.permits(3, 4)).Slot(), 0)
+	})
+}
+
+func TestCrashedHoldersPermitsAndSlotsAreReused(t *testing.T) {
+	run(t, 1, func(w *world) {
+		crashed, p := w.newProcess(), w.newProcess()
+		w.lock(crashed.permits(2, 4))
+		w.lock(crashed.permits(1, 4))
+		crashed.kill()
+
+		time.Sleep(cadence)
+		lease := w.tryLock(p.permits(1, 4)) // it keeps the keys from expiring
+		w.wantAvailable(p.semaphore(4), 0)
+		time.Sleep(expiry - cadence)
+		w.wantAvailable(p.semaphore(4), 3)
+		wantEqual(w, "the slot", w.tryLock(p.permits(3, 4)).Slot(), 0)
+		w.release(lease)
+	})
+}
+
+// A revoked holder may still be working, so its slot must not go to anyone else.
+func TestRevokedHolderKeepsItsSlot(t *testing.T) {
+	run(t, 1, func(w *world) {
+		p := w.newProcess()
+		revoked := w.lock(p.permits(2, 3))
+		w.revoke(p.permit())
+		wantEqual(w, "the slots", fmt.Sprint(revoked.Slot(), w.tryLock(p.permits(1, 3)).Slot()), "0 1")
+		w.wantBusy(p.permits(1, 3))
+	})
+}
+
+// Another library removes expired permits without knowing about slots.
+func TestSlotsStayBelowTheLimitWhenPermitsVanish(t *testing.T) {
+	run(t, 1, func(w *world) {
+		w.allowsOverlap = true
+		p, n := w.newProcess(), w.nodes[0]
+		w.lock(p.permits(1, 2))
+		vanishing := n.holders(permit)[0]
+		second := w.lock(p.permits(1, 2))
+
+		n.do("ZREM", "m", vanishing)
+		wantEqual(w, "the slots", fmt.Sprint(w.tryLock(p.permits(1, 2)).Slot(), second.Slot()), "0 1")
+	})
+}
+
+func TestEachRequestIsJudgedByItsOwnLimit(t *testing.T) {
+	run(t, 1, func(w *world) {
+		old, updated := w.newProcess(), w.newProcess()
+		first, second := w.lock(old.permits(1, 2)), w.lock(old.permits(1, 2))
+		w.wantBusy(old.permits(1, 2))
+		third := w.tryLock(updated.permits(1, 3))
+		wantEqual(w, "the third slot", third.Slot(), 2)
+		w.wantAvailable(old.semaphore(2), 0)
+
+		next := w.wait(old.permits(1, 2))
+		w.release(first)
+		w.wantWaiting(next)
+		w.release(second)
+		w.release(next.granted(promptly), third)
+	})
+}
+
+func TestRepeatedAcquireKeepsItsSlotAndGetsANewToken(t *testing.T) {
+	run(t, 1, func(w *world) {
+		p := w.newProcess()
+		p.inject("acquire", once, runTwice)
+		repeated := w.wait(p.permits(1, 3))
+		between := w.lock(w.newProcess().permits(1, 3))
+
+		lease := repeated.granted(time.Second)
+		wantEqual(w, "the slots", fmt.Sprint(lease.Slot(), between.Slot()), "0 1")
+		wantEqual(w, "the token is the latest", lease.Token() > between.Token(), true)
+		w.wantAvailable(p.semaphore(3), 1)
+	})
+}
+
+func TestSharedLocksExpireByTheNodesClock(t *testing.T) {
+	for _, offset := range []time.Duration{-50 * time.Hour, 31 * time.Second, 50 * time.Hour} {
+		t.Run(offset.String(), func(t *testing.T) {
+			runKinds(t, []kind{reader, permit}, func(w *world, k kind) {
+				wrong, right := w.newProcess(), w.newProcess()
+				wrong.machine.Step(offset)
+				lease := w.lock(k.lock(right))
+				w.wantBusy(k.rival(wrong))
+				w.release(lease)
+
+				w.lock(k.lock(wrong))
+				wrong.kill()
+				time.Sleep(expiry - time.Second)
+				w.wantBusy(k.rival(right))
+				time.Sleep(time.Second)
+				w.wantFree(k.rival(right))
+			}, 1)
+		})
+	}
+}

@@ -1,0 +1,383 @@
+package virtual_test
+
+// These tests are about per-lock options, fixed TTLs, and minimum and maximum hold times.
+
+import (
+	"errors"
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/redlatch/redlatch"
+	"github.com/redlatch/redlatch/core"
+	"github.com/redlatch/redlatch/tests/sim"
+)
+
+func TestLocksOfOneProviderCanHaveDifferentExpiries(t *testing.T) {
+	run(t, 1, func(w *world) {
+		p, n := w.newProcess(), w.nodes[0]
+		opts := redlatch.LockOptions{Expiry: 3 * time.Second}
+		m, errMutex := p.Mutex("short").With(opts)
+		rw, errRW := p.RWMutex("m").With(opts)
+		s, errSemaphore := p.semaphore(3).With(opts)
+		w.check(errors.Join(errMutex, errRW, errSemaphore))
+		twoPermits, err := s.LockerN(2)
+		w.check(err)
+
+		leases := []*redlatch.Lease{w.lock(m), w.lock(rw.RLocker()), w.lock(twoPermits), w.lock(p.Mutex("default"))}
+		time.Sleep(cadence - time.Second)
+		wantEqual(w, "extensions", p.calls("extend"), 3*9)
+		for _, key := range []string{"short", reader.holdersKey, permit.holdersKey} {
+			wantBetween(w, "the TTL of "+key, n.ttl(key), 2*time.Second, 3*time.Second)
+		}
+		wantBetween(w, "the default TTL", n.ttl("default"), 20*time.Second, 21*time.Second)
+		w.release(leases...)
+	})
+}
+
+func TestWaitersWithDifferentTTLsShareOneSubscriptionAndTheBatches(t *testing.T) {
+	const waiters = 200
+	run(t, 1, func(w *world) {
+		names, p := numberedNames("lock-", waiters), w.newProcessWith(rarelyPolls)
+		held := w.lockEach(w.newProcess(), names)
+
+		time.AfterFunc(time.Second, func() {
+			wantEqual(w, "subscriptions", w.nodes[0].Subscriptions(), 1)
+			wantBetween(w, "calls per round trip", p.calls(anyScript)/p.conns[0].roundTrips(), 4, waiters)
+			concurrently(waiters, func(i int) { w.wantError(held[i].Release(w.ctx)) })
+		})
+		took := timed(func() {
+			concurrently(waiters, func(i int) {
+				ttl := time.Second + time.Duration(i)*100*ms
+				_, err := w.withTTL(p.Mutex(names[i]), ttl).Lock(w.ctx)
+				w.wantError(err)
+				wantBetween(w, "the TTL", w.nodes[0].ttl(names[i]), ttl-5*promptly, ttl)
+			})
+		})
+		wantBetween(w, "the time until all had their locks", took, time.Second, time.Second+10*promptly)
+	})
+}
+
+func TestFixedTTLEndsTheLeaseJustBeforeTheLock(t *testing.T) {
+	const ttl = 2 * time.Second
+	runAllKinds(t, func(w *world, k kind) {
+		p := w.newProcess()
+		w.wantFree(k.lock(p))
+		start := time.Now()
+		lease := w.lock(w.withTTL(k.lock(p), ttl))
+		next := w.wait(k.rival(w.newProcessWith(rarelyPolls)))
+		time.Sleep(time.Second)
+		w.check(lease.Confirm(w.ctx))
+
+		w.awaitEnd(lease)
+		wantEqual(w, "the lease's lifetime", time.Since(start), ttl-22*ms)
+		w.wantEnded(lease, redlatch.ErrLost, redlatch.ErrExpired)
+		w.wantError(lease.Extend(w.ctx, ttl), redlatch.ErrLost, redlatch.ErrExpired)
+
+		w.release(next.granted(5 * promptly))
+		wantBetween(w, "the next holder's wait", next.returnedAt.Sub(start), ttl-ms, ttl+promptly)
+	})
+}
+
+func TestFixedTTLWorksWithSlowReplies(t *testing.T) {
+	runAllKinds(t, func(w *world, k kind) {
+		p := w.newProcess()
+		p.inject(anyScript, always, delayReply(250*ms))
+		for range 5 {
+			lease := w.tryLock(w.withTTL(k.lock(p), 2*time.Second))
+			w.check(lease.Extend(w.ctx, 2*time.Second))
+			w.release(lease)
+		}
+	})
+}
+
+// The waiter last saw the TTL of an earlier holder, and no release will wake it.
+func TestWaiterGetsALockPromptlyWhenAShortTTLEnds(t *testing.T) {
+	runKinds(t, fencedKinds, func(w *world, k kind) {
+		for _, ttl := range []time.Duration{200 * ms, 2 * time.Second} {
+			lease := w.lock(k.lock(w.newProcess()))
+			opts := rarelyPolls
+			if ttl > time.Second {
+				opts = redlatch.Options{} // an ordinary poll comes before the TTL ends
+			}
+			first, second := w.wait(w.withTTL(k.lock(w.newProcess()), ttl)), w.wait(k.lock(w.newProcessWith(opts)))
+
+			w.release(lease)
+			first.granted(promptly)
+			w.release(second.granted(ttl + promptly))
+		}
+	}, 1, 3)
+}
+
+func TestExtendSetsALongerOrShorterTTL(t *testing.T) {
+	runAllKinds(t, func(w *world, k kind) {
+		p := w.newProcess()
+		lease := w.lock(w.withTTL(k.lock(p), time.Second))
+		next := w.wait(k.rival(w.newProcessWith(rarelyPolls)))
+		p.inject("setttl", always, delayReply(100*ms))
+
+		start := time.Now()
+		w.check(lease.Extend(w.ctx, time.Minute))
+		wantEqual(w, "validity", lease.ValidUntil().Sub(start), core.Validity(time.Minute))
+		time.Sleep(expiry)
+		w.wantLive(lease)
+		w.wantWaiting(next)
+
+		start = time.Now()
+		w.check(lease.Extend(w.ctx, time.Second))
+		w.awaitEnd(lease)
+		wantEqual(w, "the rest of the lease", time.Since(start), core.Validity(time.Second))
+		w.release(next.granted(3 * promptly))
+		wantBetween(w, "the next holder's wait", next.returnedAt.Sub(start), time.Second-ms, time.Second+promptly)
+	})
+}
+
+func TestExtendKeepsTheTokenForAsLongAsTheLock(t *testing.T) {
+	runKinds(t, fencedKinds, func(w *world, k kind) {
+		lease := w.lock(w.withTTL(k.lock(w.newProcess()), time.Second))
+		w.check(lease.Extend(w.ctx, time.Minute))
+		time.Sleep(time.Minute + retention/2)
+		w.wantTokenOnMajority(k, lease.Token())
+	}, 1)
+}
+
+func TestShorterTTLAppliesToTheLeaseEvenIfExtendFails(t *testing.T) {
+	runAllKinds(t, func(w *world, k kind) {
+		p := w.newProcess()
+		lease := w.lock(w.withTTL(k.lock(p), time.Minute))
+		next := w.wait(k.rival(w.newProcess()))
+
+		p.inject("setttl", once, func(b batch) ([]any, error) {
+			_, _ = b.send()
+			return nil, errors.New("the proxy has failed")
+		})
+		w.wantError(lease.Extend(w.ctx, time.Second), errNode)
+		w.release(next.granted(2 * time.Second))
+		w.wantEnded(lease, redlatch.ErrLost, redlatch.ErrExpired)
+	})
+}
+
+func TestDelayedShorteningDoesNotUndoALaterExtension(t *testing.T) {
+	runAllKinds(t, func(w *world, k kind) {
+		p := w.newProcess()
+		lease := w.lock(w.withTTL(k.lock(p), time.Minute))
+		p.inject("setttl", once, delayRequest(100*ms))
+		shortening := w.inBackground(func() error { return lease.Extend(w.ctx, time.Second) })
+		w.check(lease.Extend(w.ctx, time.Minute))
+		w.wantError(shortening.result(time.Second))
+
+		w.replay(p.conns[0].sentCalls("setttl")[:1])
+		time.Sleep(time.Minute - 2*time.Second)
+		w.wantLive(lease)
+		w.wantBusy(k.rival(w.newProcess()))
+		wantEqual(w, "holders on the first node", len(w.nodes[0].holders(k)), 1)
+	})
+}
+
+func TestDelayedReplyToAnExtensionDoesNotUndoALaterShortening(t *testing.T) {
+	run(t, 1, func(w *world) {
+		p := w.newProcess()
+		lease := w.lock(w.withTTL(p.mutex(), time.Minute))
+		p.inject("setttl", once, delayReply(100*ms))
+		go lease.Extend(w.ctx, time.Minute) //nolint:errcheck // the later call decides
+		time.Sleep(promptly)
+
+		w.check(lease.Extend(w.ctx, time.Second))
+		w.release(w.wait(w.newProcess().mutex()).granted(time.Second))
+	})
+}
+
+// The lease counts from the copy that was answered, so the node must too.
+func TestRetransmittedExtendKeepsTheLockForTheWholeLease(t *testing.T) {
+	runAllKinds(t, func(w *world, k kind) {
+		p := w.newProcess()
+		lease := w.lock(w.withTTL(k.lock(p), time.Second))
+		p.inject("setttl", once, dropReply)
+		w.check(lease.Extend(w.ctx, 2*time.Second))
+		w.release(w.wait(k.rival(w.newProcess())).granted(3 * time.Second))
+	})
+}
+
+func TestExtendsOfSharedHoldersAreIndependent(t *testing.T) {
+	run(t, 1, func(w *world) {
+		p, n := w.newProcess(), w.nodes[0]
+		lock := w.withTTL(p.reader(), time.Minute)
+		lasting := w.lock(lock)
+		w.check(lasting.Extend(w.ctx, time.Second))
+		w.check(lasting.Extend(w.ctx, time.Minute))
+
+		for range 10 {
+			brief := w.lock(lock)
+			w.check(brief.Extend(w.ctx, 50*ms))
+			time.Sleep(100 * ms)
+		}
+		wantEqual(w, "holders that the node keeps a version for", n.do("HLEN", reader.stateKey()), any(2))
+
+		w.replay(p.sentCalls("setttl")[:1])
+		time.Sleep(expiry)
+		w.wantBusy(p.writer())
+		w.release(lasting)
+	})
+}
+
+func TestExtendNeverAcquiresTheLock(t *testing.T) {
+	runAllKinds(t, func(w *world, k kind) {
+		lease := w.lock(w.withTTL(k.lock(w.newProcess()), time.Minute))
+		w.doAll("DEL", k.holdersKey)
+		w.wantError(lease.Extend(w.ctx, time.Minute), redlatch.ErrLost)
+		w.wantFree(k.rival(w.newProcess()))
+	})
+}
+
+func TestFixedTTLIsNeverPassedOnWithinTheProcess(t *testing.T) {
+	runOn1And3(t, func(w *world) {
+		p := w.newProcess()
+		lock := w.withTTL(p.mutex(), time.Second)
+		lease, next := w.holdWithWaiter(lock, lock)
+		time.Sleep(2 * promptly)
+		w.release(lease)
+
+		lease = next.granted(promptly)
+		wantEqual(w, "releases", p.calls("release"), len(w.nodes))
+		wantBetween(w, "validity", lease.ValidUntil().Sub(next.returnedAt), 980*ms, time.Second)
+
+		last := w.wait(lock) // and this lease is never released
+		w.release(last.granted(time.Second))
+	})
+}
+
+func TestMinimumHoldTimeKeepsOthersOut(t *testing.T) {
+	for name, finish := range map[string]func(*world, *process, *redlatch.Lease){
+		"release": func(w *world, _ *process, lease *redlatch.Lease) { w.release(lease) },
+		"Close":   func(w *world, p *process, _ *redlatch.Lease) { w.check(p.Close()) },
+		"crash":   func(_ *world, p *process, _ *redlatch.Lease) { p.kill() },
+		"release after extensions": func(w *world, _ *process, lease *redlatch.Lease) {
+			time.Sleep(4 * time.Second)
+			w.release(lease)
+		},
+	} {
+		for _, least := range []time.Duration{5 * time.Second, time.Minute} { // Expiry, and far more
+			t.Run(fmt.Sprint(name, " ", least), func(t *testing.T) {
+				runAllKinds(t, func(w *world, k kind) {
+					p := w.newProcessWith(redlatch.Options{Expiry: 5 * time.Second})
+					p.inject("acquire", always, delayReply(100*ms))
+					lease, err := redlatch.HoldAtLeast(k.lock(p), least).Lock(w.ctx)
+					w.check(err)
+					start := time.Now()
+
+					next := w.wait(k.rival(w.newProcessWith(rarelyPolls)))
+					finish(w, p, lease)
+					w.release(next.granted(least))
+					wantBetween(w, "the next holder's wait", next.returnedAt.Sub(start), least-promptly, least+promptly)
+				})
+			})
+		}
+	}
+}
+
+func TestShortMinimumHoldTimeNeedsNoRoundTrip(t *testing.T) {
+	runAllKinds(t, func(w *world, k kind) {
+		p := w.newProcess()
+		start := time.Now()
+		lease := w.lock(redlatch.HoldAtLeast(k.lock(p), time.Second))
+		w.check(lease.HoldAtLeast(w.ctx, ms)) // a shorter minimum changes nothing
+		wantEqual(w, "extensions", p.calls("extend"), 0)
+
+		next := w.wait(k.rival(w.newProcessWith(rarelyPolls)))
+		p.inject("release", always, runTwice)
+		w.release(lease)
+		w.release(next.granted(time.Second))
+		wantBetween(w, "the next holder's wait", next.returnedAt.Sub(start), time.Second-ms, time.Second+2*promptly)
+
+		// A lock that has been held for longer is freed at once.
+		p = w.newProcess()
+		lease = w.lock(redlatch.HoldAtLeast(k.lock(p), time.Second))
+		time.Sleep(time.Second)
+		w.release(lease)
+		w.wantFree(k.rival(p))
+	})
+}
+
+func TestMinimumHoldTimeAppliesWithinTheProcess(t *testing.T) {
+	runOn1And3(t, func(w *world) {
+		p := w.newProcess()
+		lease, next := w.holdWithWaiter(redlatch.HoldAtLeast(p.mutex(), time.Second), p.mutex())
+		w.release(lease)
+		time.Sleep(time.Second - 2*promptly)
+		w.wantWaiting(next)
+		w.release(next.granted(3 * promptly))
+	})
+}
+
+func TestExtendDoesNotCutAMinimumHoldTimeShort(t *testing.T) {
+	run(t, 1, func(w *world) {
+		p := w.newProcess()
+		lease := w.lock(redlatch.HoldAtLeast(w.withTTL(p.mutex(), time.Second), time.Minute))
+		w.check(lease.Extend(w.ctx, 100*ms))
+		time.Sleep(time.Minute - time.Second)
+		w.wantBusy(w.newProcess().mutex())
+	})
+}
+
+// Three replicas start a brief job by clocks that differ by seconds, and one of them dies after it.
+func TestHourlyJobRunsOncePerHour(t *testing.T) {
+	runOn1And3(t, func(w *world) {
+		w.longestTTL = time.Hour
+		replicas := w.newProcesses(3)
+
+		for hour, start := 0, time.Now(); hour < 3; hour++ {
+			runs := 0
+			for i := range replicas {
+				time.Sleep(time.Until(start.Add(time.Duration(hour)*time.Hour + time.Duration(i)*20*time.Second)))
+				p := &replicas[(hour+i)%3]
+				lease, err := redlatch.HoldAtLeast((*p).mutex(), 59*time.Minute).TryLock(w.ctx)
+				if err != nil {
+					w.wantError(err, redlatch.ErrNotAcquired)
+					continue
+				}
+				if runs++; hour == 1 {
+					(*p).kill()
+					*p = w.newProcess()
+				} else {
+					w.release(lease)
+				}
+			}
+			wantEqual(w, "runs", runs, 1)
+		}
+	})
+}
+
+func TestOverdueHolderKeepsTheLockUntilItReleases(t *testing.T) {
+	runAllKinds(t, func(w *world, k kind) {
+		p := w.newProcess()
+		lease := w.lock(redlatch.HoldAtMost(k.lock(p), 45*time.Second))
+		wantEqual(w, "the lease's lifetime", w.awaitEnd(lease)+promptly, 45*time.Second)
+		w.wantEnded(lease, redlatch.ErrLost, redlatch.ErrOverdue)
+
+		w.wantBusy(k.rival(p))
+		next := w.wait(k.rival(w.newProcessWith(rarelyPolls)))
+		time.Sleep(cadence)
+		w.wantWaiting(next)
+		w.wantError(lease.Release(w.ctx), redlatch.ErrLost, redlatch.ErrOverdue)
+		w.release(next.granted(promptly))
+	})
+}
+
+func TestOverdueHolderKeepsTheLockForOneExpiryBesideAHungNode(t *testing.T) {
+	for _, dies := range []bool{false, true} {
+		runNamed(t, fmt.Sprint("dies=", dies), 3, func(w *world) {
+			p, other := w.newProcess(), w.newProcessWith(rarelyPolls)
+			w.wantFree(p.mutex())
+			w.nodes[2].Pause()
+			if dies {
+				time.AfterFunc(2*time.Second, func() { w.nodes[2].crash(sim.KeepAll) })
+			}
+
+			start := time.Now()
+			w.lock(redlatch.HoldAtMost(p.mutex(), time.Second))
+			next := w.wait(other.mutex())
+			w.release(next.granted(expiry + time.Second))
+			wantBetween(w, "the next holder's wait", next.returnedAt.Sub(start), expiry-ms, expiry+time.Second)
+		})
+	}
+}
