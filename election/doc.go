@@ -1,12 +1,12 @@
-// Package election lets processes choose one of them as the leader, again and again. The leader is the
-// process that holds a mutex, so no other service has to run.
+// Package election chooses one of several processes as the leader, and another when that one stops or fails.
+// The leader is the process that holds a mutex.
 //
 //	err := election.Run(ctx, locks.Mutex("leader"), func(ctx context.Context) error {
-//		return serve(ctx) // until ctx ends, with the leadership
+//		return serve(ctx) // ctx ends when the leadership does
 //	})
 //
-// Two leaders never have live contexts, for the same reason as two holders of a mutex (docs/safety.md in
-// the repository). A leader that does not look at its context may go on for longer. Its term is a fencing
-// token, by which a database can refuse its writes. For an observer ([redlatch.Options].Observer), and in the
-// metrics of module otel, a term is a lease that the process holds.
+// A leader's context ends before the next leader is elected. A leader that ignores its context, or whose
+// process is paused, may still work on. To be safe against that, use the number of its term as a fencing token.
+//
+// [Current] and [Watch] tell any process who the leader is.
 package election

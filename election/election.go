@@ -4,136 +4,120 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"iter"
 	"time"
 
 	"github.com/redlatch/redlatch"
-	"github.com/redlatch/redlatch/admin"
 	"github.com/redlatch/redlatch/core"
 	"github.com/redlatch/redlatch/internal/backoff"
 	"github.com/redlatch/redlatch/internal/solo"
+	"github.com/redlatch/redlatch/observe"
 )
 
-// Run stands for election until ctx ends or lead fails, and returns lead's error or nil. Whenever this process becomes the
-// leader, Run calls lead. Its context ends with the leadership, or with ctx, and lead must return soon then. The context carries
-// the lease ([redlatch.FromContext]), whose token is the number of the term.
+// startupPeriod is how long Run treats a permanent failure as a mistake in the deployment. A program that has
+// just started can exit and be noticed; a standby that exited days later would leave no one to take over.
+const startupPeriod = time.Minute
+
+// Run makes this process a candidate until ctx ends, and calls lead each time it is elected.
 //
-// After the end of a term Run stands again, whatever lead returns, such as [net/http.ErrServerClosed]. If lead returns nil before,
-// it steps down: others get their chance, and Run stands again. Any other error before the end of the term ends Run.
+// The context passed to lead ends when the leadership or ctx does, and lead must then return promptly. It
+// carries the lease (see [redlatch.FromContext]), whose token is the number of the term. What happens next
+// depends on why lead returned:
 //
-// An outage ends the term, but not Run. If an operator has to mend something, such as a wrong password, Run returns the error
-// in its first minute, before the first term. Later nobody may read it: Run tries again, at least every 30 s, and the observer gets
-// the error ([redlatch.Options].Observer). A closed provider ends Run at any time. So does [redlatch.ErrInvalid], for example if
-// several can hold the lock at a time.
-func Run(ctx context.Context, office redlatch.Locker, lead func(ctx context.Context) error) error {
-	if err := forOne(office); err != nil {
+//   - If the leadership was lost, Run campaigns again, whatever lead returned.
+//   - If lead returned nil of its own accord, the process steps down and queues behind the other candidates.
+//   - If lead failed, Run returns its error.
+//   - If ctx ended, Run returns nil, or lead's error if that is not the context's.
+//
+// Run waits out failures of the nodes, and the provider's observer receives them. The exception is a failure
+// that needs an operator, such as a wrong password, which Run returns if it occurs within the first minute and
+// before the first term.
+//
+// Run returns [redlatch.ErrClosed] when the provider is closed, and [redlatch.ErrInvalid] if lock admits
+// several holders. End ctx before calling the provider's Shutdown, which would wait for the leader to step down.
+func Run(ctx context.Context, lock redlatch.Locker, lead func(ctx context.Context) error) error {
+	if err := checkExclusive(lock); err != nil {
 		return err
 	}
-	office = redlatch.WaitForReady(termed{office})
-	began, before, pause := time.Now(), false, firstPause
-	for {
-		led, over, failed := false, false, error(nil)
-		err := redlatch.Do(ctx, office, func(ctx context.Context) error {
-			led = true
-			failed = lead(ctx)
-			over = ctx.Err() != nil
-			if over && (errors.Is(failed, context.Cause(ctx)) || errors.Is(failed, ctx.Err())) {
-				failed = nil // it says why it has stopped
-			}
-			return failed
-		})
-		var node *redlatch.NodeError
+	lock = redlatch.WaitForReady(candidacy{lock})
+
+	start, hasLed, failures := time.Now(), false, 0
+	for ctx.Err() == nil {
+		lease, err := lock.Lock(ctx)
+		isStartingUp := !hasLed && time.Since(start) < startupPeriod
+
 		switch {
-		case failed != nil && (!over || ctx.Err() != nil):
-			return failed
+		case err == nil:
+			hasLed, failures = true, 0
+			if err := runTerm(ctx, lease, lead); err != nil {
+				return err
+			}
 		case ctx.Err() != nil:
 			return nil
-		case errors.Is(err, redlatch.ErrClosed):
+		case isStartingUp || !operatorCanFix(err):
 			return err
-		case led:
-			before, pause = true, firstPause
-			continue
-		case errors.Is(err, redlatch.ErrInvalid), !errors.As(err, &node), !before && time.Since(began) < time.Minute:
-			return err
+		default:
+			backoff.Sleep(ctx, backoff.Delay(0, failures))
+			failures++
 		}
-		select {
-		case <-time.After(backoff.Jitter(pause)):
-		case <-ctx.Done():
-			return nil
-		}
-		pause = min(2*pause, maxPause)
-	}
-}
-
-// The pause between two tries to stand, where a person has to mend something, doubles from firstPause to maxPause.
-const (
-	firstPause = time.Second
-	maxPause   = 20 * time.Second
-)
-
-// termed is a Locker whose leases have the token that everybody sees as the number of the term.
-type termed struct{ redlatch.Locker }
-
-func (t termed) Lock(ctx context.Context) (*redlatch.Lease, error) {
-	lease, err := t.Locker.Lock(solo.Request(ctx))
-	if err == nil {
-		lease.Token() // others read it from the nodes, which remember only tokens that have been read
-	}
-	return lease, err
-}
-
-func (t termed) Unwrap() redlatch.Locker { return t.Locker }
-
-// forOne returns the error for a lock that does not elect one.
-func forOne(office redlatch.Locker) error {
-	if lock, ok := core.Innermost(office).(*core.Resource); ok && lock.Spec().Capacity >= 2*lock.Spec().Weight {
-		return fmt.Errorf("%w: %s %q may be held by several at a time, and a leader is one", redlatch.ErrInvalid, lock.Spec().Type, office.Name())
 	}
 	return nil
 }
 
-// A Term is the time for which one process leads.
-type Term struct {
-	Number int64     // its fencing token: higher than in every earlier term
-	Leader string    // the leader's Options.Label
-	Since  time.Time // by the servers' clocks
-}
+// runTerm calls lead and releases the lease. It returns an error only if the election should end.
+func runTerm(ctx context.Context, lease *redlatch.Lease, lead func(context.Context) error) (failure error) {
+	// The result of lease.Run adds only that the lease was lost, which ends a term but not the election.
+	_ = lease.Run(ctx, func(term context.Context) error {
+		err := lead(term)
 
-// Current returns the present term; nil: nobody leads. It returns the errors of [admin.Inspect].
-func Current(ctx context.Context, office redlatch.Locker) (*Term, error) {
-	state, err := admin.Inspect(ctx, office)
-	if err != nil || !state.Held || len(state.Holders) == 0 || state.Holders[0].Revoked || state.Holders[0].Released {
-		return nil, err
-	}
-	leader := state.Holders[0]
-	return &Term{Number: leader.Token, Leader: leader.Label, Since: leader.Since}, nil
-}
-
-// Watch returns the present term and each later one, until ctx ends. It calls [Current] at that interval, and yields what has
-// changed: nil if nobody leads, and an error if the nodes cannot say.
-func Watch(ctx context.Context, office redlatch.Locker, every time.Duration) iter.Seq2[*Term, error] {
-	return func(yield func(*Term, error) bool) {
-		tick := time.NewTicker(every)
-		defer tick.Stop()
-		last := ""
-		for {
-			term, err := Current(ctx, office)
-			if ctx.Err() != nil {
-				return
-			}
-			state := fmt.Sprint(term != nil, err != nil)
-			if term != nil {
-				state = fmt.Sprint(term.Number)
-			}
-			if state != last && !yield(term, err) {
-				return
-			}
-			last = state
-			select {
-			case <-tick.C:
-			case <-ctx.Done():
-				return
-			}
+		wasDeposed := term.Err() != nil && ctx.Err() == nil
+		wasCanceled := term.Err() != nil && (errors.Is(err, term.Err()) || errors.Is(err, context.Cause(term)))
+		if !wasDeposed && !wasCanceled {
+			failure = err
 		}
+		return nil
+	})
+	return failure
+}
+
+// operatorCanFix reports whether err comes from the state of the servers, rather than from the program.
+func operatorCanFix(err error) bool {
+	var nodeErr *redlatch.NodeError
+	return errors.As(err, &nodeErr) && !errors.Is(err, redlatch.ErrInvalid) && !errors.Is(err, redlatch.ErrClosed)
+}
+
+func checkExclusive(lock redlatch.Locker) error {
+	resource, ok := core.Innermost(lock).(*core.Resource)
+	if !ok {
+		return nil // only its author knows what a custom Locker admits
 	}
+	if spec := resource.Spec(); 2*spec.Weight <= spec.Capacity {
+		return resource.Wrap(fmt.Errorf("%w: it admits several holders, so it cannot elect a leader", redlatch.ErrInvalid))
+	}
+	return nil
+}
+
+// A candidacy is a lock that is acquired in order to lead.
+type candidacy struct{ redlatch.Locker }
+
+// lockNameKey is the context key under which a candidacy stores its lock's name, for IsEvent.
+type lockNameKey struct{}
+
+func (c candidacy) Lock(ctx context.Context) (*redlatch.Lease, error) {
+	ctx = context.WithValue(ctx, lockNameKey{}, c.Name())
+
+	// Other processes read the number of the term from the nodes. The nodes have the leader's own token only
+	// if its acquisition is not shared, and keep it after the term only if it has been read.
+	lease, err := c.Locker.Lock(solo.Request(ctx))
+	if err == nil {
+		lease.Token()
+	}
+	return lease, err
+}
+
+func (c candidacy) Unwrap() redlatch.Locker { return c.Locker }
+
+// IsEvent reports whether e is about a candidate or a leader of [Run]. Candidates wait and leaders hold their
+// lock indefinitely, which an observer should not mistake for a problem.
+func IsEvent(e observe.Event) bool {
+	return e.Context != nil && e.Context.Value(lockNameKey{}) == e.Lock
 }

@@ -10,13 +10,13 @@ import (
 	"github.com/redlatch/redlatch/election"
 )
 
-// locks is the program's provider: locks, err := redlatch.New(nil, goredis.New(client))
+// locks stands for the program's provider, which comes from redlatch.New.
 var locks *redlatch.Provider
 
 func ExampleRun() {
 	err := election.Run(context.Background(), locks.Mutex("leader"), func(ctx context.Context) error {
-		fmt.Println("this process leads")
-		<-ctx.Done() // the work of a leader, until ctx ends
+		fmt.Println("this process is the leader")
+		<-ctx.Done() // a real leader works until ctx ends
 		return nil
 	})
 	if err != nil {
@@ -30,9 +30,9 @@ func ExampleWatch() {
 		case err != nil:
 			log.Print(err)
 		case term == nil:
-			fmt.Println("nobody leads")
+			fmt.Println("there is no leader")
 		default:
-			fmt.Println(term.Leader, "leads")
+			fmt.Println(term.Leader, "is the leader")
 		}
 	}
 }

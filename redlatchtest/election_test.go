@@ -1,6 +1,7 @@
-//go:build go1.25
-
 package redlatchtest_test
+
+// These are the tests of package election. They are in this module because they need a server that runs Lua,
+// and the root module has no dependencies.
 
 import (
 	"context"
@@ -15,201 +16,282 @@ import (
 
 	"github.com/redlatch/redlatch"
 	"github.com/redlatch/redlatch/election"
+	"github.com/redlatch/redlatch/observe"
 	"github.com/redlatch/redlatch/redlatchtest"
 )
 
-// Three candidates lead one after another, through an outage and a leader that is lost, and somebody watches.
-func TestElection(t *testing.T) {
+var (
+	errLeaderFailed = errors.New("the leader failed")
+	errPassword     = errors.New("WRONGPASS invalid username-password pair or user is disabled.")
+)
+
+// leaderLock returns the election's mutex in a new process.
+func leaderLock(t *testing.T, label string, node *redlatchtest.Node) *redlatch.Mutex {
+	return redlatchtest.New(t, &redlatch.Options{Label: label}, node).Mutex("leader")
+}
+
+// campaign calls election.Run in the background, and returns a channel for its result.
+func campaign(ctx context.Context, lock redlatch.Locker, lead func(context.Context) error) <-chan error {
+	result := make(chan error, 1)
+	go func() { result <- election.Run(ctx, lock, lead) }()
+	return result
+}
+
+func termNumber(ctx context.Context) int64 {
+	lease, _ := redlatch.FromContext(ctx)
+	return lease.Token()
+}
+
+func neverLeads(t *testing.T) func(context.Context) error {
+	return func(context.Context) error {
+		t.Error("the candidate was elected")
+		return errLeaderFailed
+	}
+}
+
+func TestElectionReplacesLeaderAfterOutage(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		node := &redlatchtest.Node{}
-		ctx, cancel := context.WithCancel(t.Context())
-		terms := make(chan *redlatch.Lease)
-		for i := range 3 {
-			office := redlatchtest.New(t, &redlatch.Options{Label: fmt.Sprint("web-", i)}, node).Mutex("leader")
-			go func() {
-				defer func() { terms <- nil }()
-				if err := election.Run(ctx, office, func(ctx context.Context) error {
-					lease, _ := redlatch.FromContext(ctx)
-					terms <- lease
-					<-ctx.Done()
-					return context.Cause(ctx)
-				}); err != nil {
-					t.Errorf("got %v, want nil at the end", err)
-				}
-			}()
-		}
-		office := redlatchtest.New(t, nil, node).Mutex("leader")
-		var seen []int64
-		go func() {
-			defer func() { terms <- nil }()
-			for term, err := range election.Watch(ctx, office, time.Second) {
-				switch {
-				case err != nil:
-					seen = append(seen, -1)
-				case term != nil:
-					seen = append(seen, term.Number)
-				}
-			}
-		}()
-
-		var want []int64
-		lead := func() *redlatch.Lease {
-			lease := <-terms
-			want = append(want, lease.Token())
-			time.Sleep(5 * time.Second)
-			term, err := election.Current(ctx, office)
-			if err != nil || term.Number != lease.Token() || term.Leader == "" || time.Since(term.Since) > 6*time.Second {
-				t.Errorf("got %+v, %v, want the term %d", term, err, lease.Token())
-			}
-			return lease
-		}
-		lead()
-		node.Restart()
-		second := lead()
-		node.Fail(nil)
-		<-second.Lost()
-		time.Sleep(time.Minute)
-		node.Recover()
-		want = append(want, -1)
-		third := lead()
-		if third.Token() <= second.Token() {
-			t.Errorf("got the term %d after %d", third.Token(), second.Token())
-		}
-		cancel()
-		for range 4 {
-			<-terms
-		}
-		if !slices.Equal(seen, want) {
-			t.Errorf("the watcher saw the terms %v, want %v, -1 being an outage", seen, want)
-		}
-	})
-}
-
-var errOwn = errors.New("the leader's own")
-
-func TestElectionEnds(t *testing.T) {
-	locks := redlatchtest.New(t, nil)
-	office := locks.Mutex("leader")
-	terms := 0
-	err := election.Run(t.Context(), office, func(context.Context) error {
-		if terms++; terms < 3 {
-			return nil // it steps down, and stands again
-		}
-		return errOwn
-	})
-	if err != errOwn || terms != 3 {
-		t.Errorf("got %v after %d terms, want %v after 3", err, terms, errOwn)
-	}
-	never := func(context.Context) error { t.Error("it leads"); return nil }
-	for _, wrong := range []redlatch.Locker{locks.RWMutex("leader").RLocker(), must(locks.Semaphore("leaders", 2)).Locker()} {
-		if err := election.Run(t.Context(), wrong, never); !errors.Is(err, redlatch.ErrInvalid) {
-			t.Errorf("%T: got %v, want %v", wrong, err, redlatch.ErrInvalid)
-		}
-	}
-	if err := locks.Close(); err != nil {
-		t.Error(err)
-	}
-	if err := election.Run(t.Context(), office, never); !errors.Is(err, redlatch.ErrClosed) {
-		t.Errorf("got %v, want %v", err, redlatch.ErrClosed)
-	}
-}
-
-// A leader that stops because its term has ended says so in its own words. What it returns before ends Run.
-func TestTermEndsWithAnError(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		node := &redlatchtest.Node{}
-		office := redlatchtest.New(t, nil, node).Mutex("leader")
-		terms, fails := 0, make(chan struct{})
-		ended := make(chan error, 1)
-		go func() {
-			ended <- election.Run(t.Context(), office, func(ctx context.Context) error {
-				terms++
-				select {
-				case <-ctx.Done():
-					return http.ErrServerClosed
-				case <-fails:
-					return errOwn
-				}
-			})
-		}()
-		for _, outage := range []error{nil, errors.New("WRONGPASS invalid username-password pair or user is disabled.")} {
-			time.Sleep(time.Minute)
-			node.Fail(outage)
-			time.Sleep(time.Minute)
-			node.Recover()
-		}
-		time.Sleep(time.Minute)
-		close(fails)
-		if err := <-ended; err != errOwn || terms != 3 {
-			t.Errorf("got %v after %d terms, want %v in the third one", err, terms, errOwn)
-		}
-	})
-}
-
-// What a person has to mend is returned when Run has just begun. A candidate that has waited in line goes on.
-func TestErrorThatNeedsAPerson(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		node, wrong := &redlatchtest.Node{}, errors.New("WRONGTYPE Operation against a key holding the wrong kind of value")
-		first, second := redlatchtest.New(t, nil, node).Mutex("leader"), redlatchtest.New(t, nil, node).Mutex("leader")
-		never := func(context.Context) error { t.Error("it leads"); return nil }
-		node.Fail(wrong)
-		if err := election.Run(t.Context(), first, never); !errors.Is(err, wrong) {
-			t.Errorf("got %v, want %v", err, wrong)
-		}
-		node.Recover()
-		lease, err := first.Lock(t.Context())
-		if err != nil {
-			t.Fatal(err)
-		}
-		ended := make(chan error, 1)
-		go func() {
-			ended <- election.Run(t.Context(), second, func(context.Context) error { return errOwn })
-		}()
-		time.Sleep(2 * time.Minute)
-		node.Fail(wrong)
-		<-lease.Lost()
-		time.Sleep(time.Minute)
-		node.Recover()
-		if err := <-ended; err != errOwn {
-			t.Errorf("got %v, want that it leads in the end", err)
-		}
-	})
-}
-
-// Candidates of one process follow each other at once, and each term has the number that everybody sees.
-func TestCandidatesOfOneProcess(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		office := redlatchtest.New(t, nil).Mutex("leader")
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()
-		var numbers []int64
-		var candidates sync.WaitGroup
-		for range 3 {
-			candidates.Go(func() {
-				_ = election.Run(ctx, office, func(ctx context.Context) error {
-					lease, _ := redlatch.FromContext(ctx)
-					term, err := election.Current(ctx, office)
-					if err != nil || term == nil || term.Number != lease.Token() {
-						t.Errorf("got %+v, %v, want the term %d", term, err, lease.Token())
-					}
-					time.Sleep(time.Second) // the others wait meanwhile
-					if numbers = append(numbers, lease.Token()); len(numbers) == 10 {
-						cancel()
-					}
-					return nil
-				})
-			})
+
+		elected := make(chan election.Term, 10)
+		var results []<-chan error
+		for i := range 3 {
+			label := fmt.Sprint("web-", i)
+			results = append(results, campaign(ctx, leaderLock(t, label, node), func(ctx context.Context) error {
+				elected <- election.Term{Number: termNumber(ctx), Leader: label}
+				<-ctx.Done()
+				return context.Cause(ctx)
+			}))
 		}
-		candidates.Wait()
-		if len(numbers) < 10 || !slices.IsSorted(numbers) {
-			t.Errorf("got the terms %v, want ten that rise", numbers)
+
+		watched := leaderLock(t, "watcher", node)
+		nextTerm := func() election.Term {
+			want := <-elected
+			time.Sleep(5 * time.Minute)
+			if len(elected) > 0 {
+				t.Fatalf("%+v was elected during the term %+v", <-elected, want)
+			}
+			got, err := election.Current(ctx, watched)
+			if err != nil || got == nil || got.Number != want.Number || got.Leader != want.Leader {
+				t.Errorf("Current = %+v, %v; want %+v", got, err, want)
+			}
+			return want
+		}
+
+		first := nextTerm()
+		node.Fail(nil)
+		time.Sleep(time.Minute)
+		node.Recover()
+		if second := nextTerm(); second.Number <= first.Number {
+			t.Errorf("term %d followed term %d", second.Number, first.Number)
+		}
+
+		cancel()
+		for _, result := range results {
+			if err := <-result; err != nil {
+				t.Errorf("Run = %v after its context ended, want nil", err)
+			}
 		}
 	})
 }
 
-func must(s *redlatch.Semaphore, err error) *redlatch.Semaphore {
-	if err != nil {
-		panic(err)
+func TestElectionWatchYieldsEachChangeOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		node := &redlatchtest.Node{}
+		ctx, cancel := context.WithCancel(t.Context())
+		watched := leaderLock(t, "watcher", node)
+
+		var got []string
+		var watcher sync.WaitGroup
+		watcher.Go(func() {
+			for term, err := range election.Watch(ctx, watched, time.Second) {
+				switch {
+				case err != nil:
+					got = append(got, "error")
+				case term == nil:
+					got = append(got, "none")
+				default:
+					got = append(got, term.Leader)
+				}
+			}
+		})
+
+		time.Sleep(5 * time.Second)
+		for _, label := range []string{"ada", "grace"} {
+			_ = election.Run(ctx, leaderLock(t, label, node), func(context.Context) error {
+				time.Sleep(5500 * time.Millisecond)
+				return errLeaderFailed
+			})
+			time.Sleep(5 * time.Second)
+		}
+		node.Fail(nil)
+		time.Sleep(5 * time.Second)
+		cancel()
+		watcher.Wait()
+
+		if want := []string{"none", "ada", "none", "grace", "none", "error"}; !slices.Equal(got, want) {
+			t.Errorf("Watch yielded %q, want %q", got, want)
+		}
+	})
+}
+
+func TestElectionCandidatesTakeTurnsWhenLeadersStepDown(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		node := &redlatchtest.Node{}
+		ctx, cancel := context.WithTimeout(t.Context(), 29500*time.Millisecond)
+		defer cancel()
+
+		var terms [3]int
+		var results []<-chan error
+		for i := range terms {
+			results = append(results, campaign(ctx, leaderLock(t, "", node), func(context.Context) error {
+				terms[i]++
+				time.Sleep(time.Second)
+				return nil
+			}))
+		}
+
+		for i, result := range results {
+			if err := <-result; err != nil || terms[i] < 9 {
+				t.Errorf("candidate %d: Run = %v after %d of 30 terms, want nil after a third", i, err, terms[i])
+			}
+		}
+	})
+}
+
+// Goroutines of one process usually pass a lock to each other, and the nodes then store only the last token.
+func TestElectionTermNumberIsPublicWithCandidatesInOneProcess(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		lock := redlatchtest.New(t, nil).Mutex("leader")
+
+		var results []<-chan error
+		for range 5 {
+			results = append(results, campaign(t.Context(), lock, func(ctx context.Context) error {
+				term, err := election.Current(ctx, lock)
+				if err != nil || term == nil || term.Number != termNumber(ctx) {
+					t.Errorf("Current = %+v, %v; want term %d", term, err, termNumber(ctx))
+				}
+				time.Sleep(time.Second) // meanwhile the others queue up
+				return errLeaderFailed
+			}))
+		}
+
+		for _, result := range results {
+			if err := <-result; err != errLeaderFailed {
+				t.Errorf("Run = %v, want the leader's error", err)
+			}
+		}
+	})
+}
+
+func TestElectionIgnoresErrorOfDeposedLeader(t *testing.T) {
+	for _, outage := range []error{nil, errPassword} {
+		synctest.Test(t, func(t *testing.T) {
+			node := &redlatchtest.Node{}
+			terms := 0
+			err := election.Run(t.Context(), leaderLock(t, "", node), func(ctx context.Context) error {
+				if terms++; terms == 2 {
+					return errLeaderFailed
+				}
+				node.Fail(outage)
+				time.AfterFunc(45*time.Second, node.Recover)
+				<-ctx.Done()
+				return http.ErrServerClosed
+			})
+			if err != errLeaderFailed {
+				t.Errorf("outage %v: Run = %v, want the error of the second term", outage, err)
+			}
+		})
 	}
-	return s
+}
+
+func TestElectionReturnsLeaderFailureDuringShutdown(t *testing.T) {
+	ctx, cancel := context.WithCancel(t.Context())
+	err := election.Run(ctx, redlatchtest.New(t, nil).Mutex("leader"), func(context.Context) error {
+		cancel()
+		return errLeaderFailed
+	})
+	if err != errLeaderFailed {
+		t.Errorf("Run = %v, want the leader's error", err)
+	}
+}
+
+func TestElectionReturnsPermanentFailureOnlyAtStartup(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		node := &redlatchtest.Node{}
+		lock := leaderLock(t, "", node)
+
+		node.Fail(errPassword)
+		if err := election.Run(t.Context(), lock, neverLeads(t)); !errors.Is(err, errPassword) {
+			t.Errorf("Run = %v at startup, want %v", err, errPassword)
+		}
+
+		node.Fail(nil)
+		result := campaign(t.Context(), lock, func(context.Context) error { return errLeaderFailed })
+		time.Sleep(2 * time.Minute)
+		node.Fail(errPassword)
+		time.Sleep(2 * time.Minute)
+		node.Recover()
+		if err := <-result; err != errLeaderFailed {
+			t.Errorf("Run = %v, want it to outlast both failures and lead", err)
+		}
+	})
+}
+
+func TestElectionEndsWhenProviderCloses(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		locks := redlatchtest.New(t, nil)
+		lead := func(ctx context.Context) error {
+			<-ctx.Done()
+			return nil
+		}
+		leader := campaign(t.Context(), locks.Mutex("leader"), lead)
+		standby := campaign(t.Context(), locks.Mutex("leader"), lead)
+
+		time.Sleep(2 * time.Minute)
+		if err := locks.Close(); err != nil {
+			t.Error(err)
+		}
+		for _, result := range []<-chan error{leader, standby} {
+			if err := <-result; !errors.Is(err, redlatch.ErrClosed) {
+				t.Errorf("Run = %v, want ErrClosed", err)
+			}
+		}
+	})
+}
+
+func TestElectionRejectsSharedLocks(t *testing.T) {
+	locks := redlatchtest.New(t, nil)
+	pair, err := locks.Semaphore("leaders", 2)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, lock := range []redlatch.Locker{locks.RWMutex("leader").RLocker(), redlatch.WaitForReady(pair.Locker())} {
+		if err := election.Run(t.Context(), lock, neverLeads(t)); !errors.Is(err, redlatch.ErrInvalid) {
+			t.Errorf("Run(%s) = %v, want ErrInvalid", lock.Name(), err)
+		}
+	}
+}
+
+func TestElectionEventsExcludeLocksThatTheLeaderTakes(t *testing.T) {
+	var got []string
+	locks := redlatchtest.New(t, &redlatch.Options{Observer: func(e observe.Event) {
+		if election.IsEvent(e) {
+			got = append(got, e.Lock+" "+string(e.Kind))
+		}
+	}})
+
+	_ = election.Run(t.Context(), locks.Mutex("leader"), func(ctx context.Context) error {
+		lease, _ := redlatch.FromContext(ctx)
+		return redlatch.Do(lease.Context(), locks.Mutex("order"), func(context.Context) error { return errLeaderFailed })
+	})
+	if err := locks.Close(); err != nil { // this waits for the observer
+		t.Error(err)
+	}
+
+	if want := []string{"leader acquired", "leader released"}; !slices.Equal(got, want) {
+		t.Errorf("the election's events are %q, want %q", got, want)
+	}
 }
