@@ -1,11 +1,13 @@
-// Package gocron lets the schedulers of several replicas (github.com/go-co-op/gocron) run each job on one
-// of them.
+// Package gocron makes a job run on only one replica of a service that schedules its jobs with
+// github.com/go-co-op/gocron, which is imported as cron here:
 //
-//	locker, err := gocron.NewLocker(locks, 20*time.Second)
+//	locker, err := gocron.NewLocker(locks, 30*time.Second)
 //	...
 //	scheduler, err := cron.NewScheduler(cron.WithDistributedLocker(locker))
 //
-// With a [Locker] the first replica that asks runs the job, once a tick. With an [Elector] one replica runs all jobs until it
-// dies; in the tick in which the leadership changes a job may run twice, or not at all, where the replicas' clocks
-// differ.
+// With a [Locker], each run goes to the replica that starts it first. With an [Elector], one replica runs all
+// jobs until it stops or fails. Prefer the Locker if every run counts: while the leadership changes hands, an
+// Elector may skip or repeat a run.
+//
+// gocron does not pass the lock's context to the job, so a job is not interrupted if its lock is lost.
 package gocron

@@ -1,0 +1,99 @@
+package gocron
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"time"
+
+	"github.com/redlatch/redlatch"
+	"github.com/redlatch/redlatch/election"
+)
+
+// restartDelay is how long an Elector waits after a failure that needs an operator.
+const restartDelay = 5 * time.Second
+
+// ErrNotLeader means that another process is the leader, or that there is none.
+var ErrNotLeader = errors.New("redlatch: this process is not the leader")
+
+// An Elector lets the leader among several schedulers run all jobs. It implements gocron's Elector, and is safe
+// for concurrent use.
+type Elector struct {
+	cancel  context.CancelFunc
+	stopped chan struct{}
+
+	mu      sync.Mutex
+	term    context.Context // of the latest term; nil before the first
+	failure error           // why the process is not a candidate; nil while it is one
+}
+
+// NewElector makes this process a candidate, as [election.Run] does, until [Elector.Close] is called. It keeps
+// trying even after a failure that needs an operator, such as a wrong password.
+func NewElector(lock redlatch.Locker) *Elector {
+	ctx, cancel := context.WithCancel(context.Background())
+	e := &Elector{cancel: cancel, stopped: make(chan struct{})}
+	go e.campaign(ctx, lock)
+	return e
+}
+
+func (e *Elector) campaign(ctx context.Context, lock redlatch.Locker) {
+	defer close(e.stopped)
+	for {
+		err := election.Run(ctx, lock, e.lead)
+		e.setFailure(err)
+		if errors.Is(err, redlatch.ErrInvalid) || errors.Is(err, redlatch.ErrClosed) {
+			return
+		}
+
+		select {
+		case <-time.After(restartDelay):
+			e.setFailure(nil)
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+func (e *Elector) lead(ctx context.Context) error {
+	e.mu.Lock()
+	e.term = ctx
+	e.mu.Unlock()
+
+	<-ctx.Done()
+	return nil
+}
+
+func (e *Elector) setFailure(err error) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	e.failure = err
+}
+
+// IsLeader returns nil if this process is the leader. Otherwise the error wraps [ErrNotLeader], and also the
+// failure that keeps the process from being a candidate, if there is one.
+func (e *Elector) IsLeader(context.Context) error {
+	e.mu.Lock()
+	term, failure := e.term, e.failure
+	e.mu.Unlock()
+
+	if failure != nil {
+		return fmt.Errorf("%w: %w", ErrNotLeader, failure)
+	}
+	if term == nil {
+		return ErrNotLeader
+	}
+
+	// After the process has been paused, a job's timer may fire before the lease's. Context checks the clock.
+	if lease, _ := redlatch.FromContext(term); lease.Context().Err() != nil {
+		return ErrNotLeader
+	}
+	return nil
+}
+
+// Close withdraws from the election, and waits until the leadership has been released. Shut the scheduler down
+// first, because Close does not wait for running jobs.
+func (e *Elector) Close() {
+	e.cancel()
+	<-e.stopped
+}
