@@ -1,33 +1,111 @@
-# Alert rules for Prometheus: rule_files in prometheus.yml. docs/running.md says what to do for each.
-# severity page: somebody should look now. ticket: somebody should look today.
+# Prometheus rules for redlatch. Add this file to rule_files, and scrape at least once a minute.
+# docs/monitoring.md has a runbook for each alert.
+#
+# The rules assume that a lock other than an election is held for less than five minutes, and that a busy
+# semaphore grants a permit at least every two. Adjust those times if your work takes longer.
 groups:
   - name: redlatch
     rules:
-      - alert: RedlatchOutage
-        expr: sum by (job) (rate(lock_client_acquire_duration_seconds_count{lock_outcome="outage"}[5m])) > 0
-        for: 2m
-        labels: {severity: page}
-        annotations:
-          summary: "{{ $labels.job }} gets no locks, because too few Redis servers answer"
+      # Has a value for each group of locks in which calls are waiting or have recently been turned away.
+      - record: lock:contended
+        expr: |
+          sum by (lock_type, lock_name) (lock_client_waiting{lock_election!="true"}) > 0
+          or
+          sum by (lock_type, lock_name) (
+            increase(lock_client_acquire_duration_seconds_count{lock_outcome="contended"}[4m])
+          ) > 0
 
+      # New calls fail during an outage. Calls that were already waiting do not, so the second half looks for
+      # them: they are waiting for a lock whose holder has lost it. "for" is longer than the window, so that a
+      # failover does not page.
+      - alert: RedlatchOutage
+        expr: |
+          sum by (job, lock_type) (
+            increase(lock_client_acquire_duration_seconds_count{lock_outcome="outage"}[2m])
+          ) > 0
+          or
+          sum by (job, lock_type) (
+            lock_client_longest_stall_seconds{lock_type!="semaphore"} > 30
+            and on (job, instance) lock_client_nodes_down > 0
+            unless on (lock_type, lock_name) lock_client_held > 0
+          )
+        for: 3m
+        labels:
+          severity: page
+        annotations:
+          summary: "{{ $labels.job }} cannot acquire {{ $labels.lock_type }} locks, because Redis is failing"
+
+      # Semaphores use only the first node, so they stop while mutexes still have a majority.
+      - alert: RedlatchSemaphoreNodeDown
+        expr: |
+          count by (job, server_address) (
+            lock_client_nodes_down{lock_node_index="0"} > 0
+            and on (job, instance) lock_client_waiting{lock_type="semaphore"} > 0
+          )
+        for: 1m
+        labels:
+          severity: page
+        annotations:
+          summary: "The semaphores of {{ $labels.job }} have stopped, because {{ $labels.server_address }} is down"
+
+      - alert: RedlatchPoolStalled
+        expr: |
+          max by (lock_type, lock_name) (
+            lock_client_oldest_lease_seconds{lock_type="semaphore", lock_election!="true"} > 120
+            unless on (job, instance) lock_client_nodes_down{lock_node_index="0"} > 0
+          )
+          and lock:contended
+          unless sum by (lock_type, lock_name) (
+            increase(lock_client_acquire_duration_seconds_count{lock_outcome="acquired"}[2m])
+          ) > 0
+        for: 30s
+        labels:
+          severity: page
+        annotations:
+          summary: "The workers of semaphore {{ $labels.lock_name }} have not released a permit for two minutes"
+
+      # The first half sees the holder. The second sees only its waiters, for a holder that exports no metrics.
       - alert: RedlatchHolderHangs
         expr: |
-          sum by (lock_type, lock_name) (lock_client_waiting) > 0
-          unless sum by (lock_type, lock_name) (rate(lock_client_acquire_duration_seconds_count{lock_outcome="acquired"}[10m])) > 0
-        for: 5m
-        labels: {severity: page}
+          (
+            max by (lock_type, lock_name) (lock_client_oldest_lease_seconds{lock_election!="true"} > 300)
+            and lock:contended
+            or
+            max by (lock_type, lock_name) (
+              lock_client_longest_stall_seconds{lock_election!="true"} > 300
+              unless on (job, instance) lock_client_nodes_down > 0
+            )
+          )
+          unless on (lock_type, lock_name) ALERTS{alertname="RedlatchPoolStalled", alertstate="firing"}
+        for: 1m
+        labels:
+          severity: page
         annotations:
-          summary: "Calls wait for {{ $labels.lock_type }} {{ $labels.lock_name }}, and none has got it for 10 minutes"
+          summary: >-
+            A {{ $labels.lock_type }} {{ $labels.lock_name }} has been blocking others for
+            {{ $value | humanizeDuration }}
 
-      - alert: RedlatchServerLost
-        expr: sum by (server_address, lock_node_index) (lock_client_nodes_lost) > 0
+      - alert: RedlatchNodeDown
+        expr: count by (server_address, lock_node_index) (lock_client_nodes_down > 0)
         for: 5m
-        labels: {severity: ticket}
+        labels:
+          severity: ticket
         annotations:
-          summary: "{{ $value }} programs cannot reach the Redis server {{ $labels.server_address }}"
+          summary: "{{ $value }} processes cannot use the Redis server {{ $labels.server_address }}"
 
       - alert: RedlatchLeaseLost
         expr: sum by (job, lock_loss_reason) (increase(lock_client_lost_total{lock_loss_reason!="revoked"}[15m])) > 0
-        labels: {severity: ticket}
+        labels:
+          severity: ticket
         annotations:
-          summary: "{{ $labels.job }} lost a lock while it worked: {{ $labels.lock_loss_reason }}"
+          summary: "{{ $labels.job }} lost a lock before releasing it ({{ $labels.lock_loss_reason }})"
+
+      - alert: RedlatchLeaseLeaked
+        expr: |
+          max by (job, instance, lock_type, lock_name) (lock_client_oldest_lease_seconds{lock_election!="true"}) > 3600
+        labels:
+          severity: ticket
+        annotations:
+          summary: >-
+            {{ $labels.instance }} has held a {{ $labels.lock_type }} {{ $labels.lock_name }} for
+            {{ $value | humanizeDuration }}

@@ -1,4 +1,4 @@
-// Package otel makes OpenTelemetry traces and metrics of what the locks of a program go through.
+// Package otel turns the events of a redlatch provider into OpenTelemetry metrics and traces.
 //
 //	observer, err := otel.New(nil)
 //	if err != nil {
@@ -6,6 +6,6 @@
 //	}
 //	locks, err := redlatch.New(&redlatch.Options{Observer: observer}, nodes...)
 //
-// docs/running.md in the repository lists spans, metrics and attributes. dashboard.json beside this file is for Grafana,
-// alerts.yml for Prometheus.
+// This directory also has alerting rules for Prometheus (alerts.yml) and a Grafana dashboard (dashboard.json).
+// docs/monitoring.md in the repository describes them, and lists the metrics and spans.
 package otel

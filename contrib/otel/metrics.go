@@ -3,7 +3,7 @@ package otel
 import (
 	"context"
 	"errors"
-	"sync"
+	"time"
 
 	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/metric"
@@ -11,97 +11,179 @@ import (
 	"github.com/redlatch/redlatch/observe"
 )
 
+// metrics has the instruments. OpenTelemetry has no semantic conventions for locks, so their names are modeled on
+// db.client.*.
 type metrics struct {
-	acquire, wait, hold, validity metric.Float64Histogram
-	waiting, held, nodes          metric.Int64UpDownCounter
-	lost, failures, missed        metric.Int64Counter
+	activity *activity
 
-	known sync.Map // locks of which a lease was held, by their attributes
+	acquireDuration, holdDuration, headroom metric.Float64Histogram
+	oldestLease, longestStall               metric.Float64ObservableGauge
+	waiting, held, nodesDown                metric.Int64UpDownCounter
+
+	lost, releaseFailures, extensionFailures, dropped metric.Int64Counter
 }
 
-// open makes the instruments. The names follow db.client.* in the semantic conventions of
-// OpenTelemetry, which has no names for locks.
-func (m *metrics) open(meter metric.Meter) error {
-	var errs []error
-	histogram := func(name, description string, bounds ...float64) metric.Float64Histogram {
-		h, err := meter.Float64Histogram(name, metric.WithUnit("s"), metric.WithDescription(description), metric.WithExplicitBucketBoundaries(bounds...))
-		errs = append(errs, err)
-		return h
+func newMetrics(meter metric.Meter) (*metrics, error) {
+	b := builder{meter: meter}
+	m := &metrics{
+		activity: newActivity(),
+
+		acquireDuration: b.histogram("lock.client.acquire.duration", "s",
+			"Duration of calls of Lock and TryLock", durationBuckets(100*time.Microsecond, 2*time.Minute)),
+		holdDuration: b.histogram("lock.client.hold.duration", "s",
+			"Time for which leases were held", durationBuckets(time.Millisecond, 2*time.Hour)),
+		headroom: b.histogram("lock.client.extension.headroom", "1",
+			"Share of a lease's validity that was left when it was extended", fractionBuckets()),
+
+		oldestLease: b.gauge("lock.client.oldest_lease", "s",
+			"Age of the oldest lease that has been extended"),
+		longestStall: b.gauge("lock.client.longest_stall", "s",
+			"Longest time for which calls have waited for one lock without any of them getting it"),
+
+		waiting:   b.upDownCounter("lock.client.waiting", "{call}", "Calls that are waiting for a lock"),
+		held:      b.upDownCounter("lock.client.held", "{lease}", "Leases that are held"),
+		nodesDown: b.upDownCounter("lock.client.nodes.down", "{node}", "Nodes whose latest call failed"),
+
+		lost: b.counter("lock.client.lost", "{lease}", "Leases that were lost"),
+		releaseFailures: b.counter("lock.client.release.failures", "{lease}",
+			"Releases that no quorum confirmed at the first try"),
+		extensionFailures: b.counter("lock.client.extension.failures", "{failure}",
+			"Extensions that failed on a node"),
+		dropped: b.counter("lock.client.events.dropped", "{event}", "Events that the observer was too slow for"),
 	}
-	gauge := func(name, unit, description string) metric.Int64UpDownCounter {
-		g, err := meter.Int64UpDownCounter(name, metric.WithUnit(unit), metric.WithDescription(description))
-		errs = append(errs, err)
-		return g
-	}
-	counter := func(name, unit, description string) metric.Int64Counter {
-		c, err := meter.Int64Counter(name, metric.WithUnit(unit), metric.WithDescription(description))
-		errs = append(errs, err)
-		return c
-	}
-	short := []float64{.0002, .0005, .001, .002, .005, .01, .02, .05, .1, .2, .5, 1, 2, 5, 10, 30, 60}
-	long := []float64{.001, .01, .1, 1, 5, 10, 30, 60, 300, 600, 1800, 3600, 4 * 3600, 24 * 3600}
-	m.acquire = histogram("lock.client.acquire.duration", "Duration of calls that take a lock, with the wait", short...)
-	m.wait = histogram("lock.client.wait.duration", "For how long calls waited that others stood in the way of", short...)
-	m.hold = histogram("lock.client.hold.duration", "For how long leases were held", long...)
-	m.validity = histogram("lock.client.extension.validity", "Validity that leases had left when they were extended", .1, .2, .5, 1, 2, 5, 10, 15, 20, 25, 30, 60, 120, 300)
-	m.waiting = gauge("lock.client.waiting", "{call}", "Calls that wait for a lock")
-	m.held = gauge("lock.client.held", "{lease}", "Leases that are held")
-	m.nodes = gauge("lock.client.nodes.lost", "{node}", "Nodes whose last answer was none")
-	m.lost = counter("lock.client.lost", "{lease}", "Leases that were lost")
-	m.failures = counter("lock.client.node.failures", "{failure}", "Times that a node was lost, or did not extend a lease")
-	m.missed = counter("lock.client.events.missed", "{event}", "Events that came too fast to be counted")
-	return errors.Join(errs...)
+
+	_, err := meter.RegisterCallback(m.observeGauges, m.oldestLease, m.longestStall)
+	return m, errors.Join(b.err, err)
 }
 
-func (m *metrics) observe(e observe.Event, lock []attribute.KeyValue) {
+func (m *metrics) observe(e observe.Event, g group) {
 	ctx := e.Context // for exemplars
 	if ctx == nil {
 		ctx = context.Background()
 	}
-	of := func(more ...attribute.KeyValue) metric.MeasurementOption {
-		return metric.WithAttributeSet(attribute.NewSet(append(lock[:len(lock):len(lock)], more...)...))
-	}
+
 	switch e.Kind {
-	case observe.Waits:
-		m.waiting.Add(ctx, 1, of())
-	case observe.Acquired, observe.Refused:
-		how := of(outcome(e))
-		m.acquire.Record(ctx, e.Took.Seconds(), how)
-		if e.Waited > 0 {
-			m.waiting.Add(ctx, -1, of())
-			m.wait.Record(ctx, e.Waited.Seconds(), how)
-		}
-		if e.Kind == observe.Acquired {
-			m.held.Add(ctx, 1, of())
-			m.begin(ctx, attribute.NewSet(lock...), of)
-		}
-	case observe.Released, observe.Lost:
-		m.held.Add(ctx, -1, of())
-		m.hold.Record(ctx, e.Took.Seconds(), of())
-		if e.Kind == observe.Lost {
-			m.lost.Add(ctx, 1, of(attribute.String("lock.loss.reason", string(e.Reason))))
-		}
+	case observe.Waiting:
+		m.activity.startWait(e, g)
+		m.waiting.Add(ctx, 1, g.option())
+	case observe.Acquired:
+		m.recordCall(ctx, e, g)
+		m.recordLeaseStart(ctx, e, g)
+	case observe.NotAcquired:
+		m.recordCall(ctx, e, g)
 	case observe.Extended:
-		m.validity.Record(ctx, e.Left.Seconds(), of())
-	case observe.NodeFound:
-		m.nodes.Add(ctx, -1, metric.WithAttributes(node(e)...))
-	case observe.NodeLost, observe.NotExtended:
-		if e.Kind == observe.NodeLost {
-			m.nodes.Add(ctx, 1, metric.WithAttributes(node(e)...))
-		}
-		m.failures.Add(ctx, 1, metric.WithAttributes(append(node(e), attribute.String("lock.node.failure", string(e.Kind)))...))
-	case observe.Missed:
-		m.missed.Add(ctx, int64(e.Count))
+		m.headroom.Record(ctx, m.activity.extendLease(e), g.option())
+	case observe.Released, observe.Lost:
+		m.recordLeaseEnd(ctx, e, g)
+	case observe.ExtensionFailed:
+		m.extensionFailures.Add(ctx, 1, metric.WithAttributes(nodeAttributes(e)...))
+	case observe.NodeDown:
+		m.nodesDown.Add(ctx, 1, metric.WithAttributes(nodeAttributes(e)...))
+	case observe.NodeUp:
+		m.nodesDown.Add(ctx, -1, metric.WithAttributes(nodeAttributes(e)...))
+	case observe.Dropped:
+		m.dropped.Add(ctx, int64(e.Count))
 	}
 }
 
-// begin counts no losses of a lock whose first lease this is. If a counter comes into being with the
-// first loss, Prometheus sees it stand at 1 and not rise to it, and leaves that loss out.
-func (m *metrics) begin(ctx context.Context, lock attribute.Set, of func(...attribute.KeyValue) metric.MeasurementOption) {
-	if _, known := m.known.LoadOrStore(lock.Equivalent(), true); known {
-		return
+func (m *metrics) recordCall(ctx context.Context, e observe.Event, g group) {
+	m.acquireDuration.Record(ctx, e.Took.Seconds(), g.option(outcomeAttribute(e)))
+	if e.Waited > 0 {
+		m.activity.endWait(e, g)
+		m.waiting.Add(ctx, -1, g.option())
 	}
-	for _, reason := range []observe.Reason{observe.Deadline, observe.Clock, observe.Majority, observe.Revoked, observe.Overdue} {
-		m.lost.Add(ctx, 0, of(attribute.String("lock.loss.reason", string(reason))))
+}
+
+var lossReasons = []observe.Reason{observe.Deadline, observe.Clock, observe.Missing, observe.Revoked, observe.Overdue}
+
+func (m *metrics) recordLeaseStart(ctx context.Context, e observe.Event, g group) {
+	m.held.Add(ctx, 1, g.option())
+
+	// Prometheus sees no increase in a counter that starts at 1, and would miss the first failure.
+	if isFirstInGroup := m.activity.startLease(e, g); isFirstInGroup {
+		m.releaseFailures.Add(ctx, 0, g.option())
+		for _, reason := range lossReasons {
+			m.lost.Add(ctx, 0, g.option(lossAttribute(reason)))
+		}
 	}
+}
+
+func (m *metrics) recordLeaseEnd(ctx context.Context, e observe.Event, g group) {
+	m.activity.endLease(e)
+	m.held.Add(ctx, -1, g.option())
+	m.holdDuration.Record(ctx, e.Took.Seconds(), g.option())
+
+	switch {
+	case e.Kind == observe.Lost:
+		m.lost.Add(ctx, 1, g.option(lossAttribute(e.Reason)))
+	case e.Err != nil:
+		m.releaseFailures.Add(ctx, 1, g.option())
+	}
+}
+
+func (m *metrics) observeGauges(_ context.Context, o metric.Observer) error {
+	for g, ages := range m.activity.ages(time.Now()) {
+		o.ObserveFloat64(m.oldestLease, ages.oldestLease.Seconds(), g.option())
+		o.ObserveFloat64(m.longestStall, ages.longestStall.Seconds(), g.option())
+	}
+	return nil
+}
+
+func (g group) option(extra ...attribute.KeyValue) metric.MeasurementOption {
+	return metric.WithAttributeSet(attribute.NewSet(g.attributes(extra...)...))
+}
+
+// durationBuckets returns bucket boundaries in seconds from low, which must be a power of ten, to about high.
+//
+// A quantile can be off by the width of its bucket, so each boundary is at most 1.5 times the previous one. They
+// lie a little above round numbers, because work that is meant to take one second takes a little longer.
+func durationBuckets(low, high time.Duration) (bounds []float64) {
+	for decade := low; ; decade *= 10 {
+		for _, tenths := range []time.Duration{11, 16, 24, 35, 52, 75} {
+			bound := decade / 10 * tenths
+			bounds = append(bounds, float64(bound)/float64(time.Second))
+			if bound >= high {
+				return bounds
+			}
+		}
+	}
+}
+
+// fractionBuckets returns the boundaries 0.05, 0.1, ..., 1.
+func fractionBuckets() (bounds []float64) {
+	for percent := 5; percent <= 100; percent += 5 {
+		bounds = append(bounds, float64(percent)/100)
+	}
+	return bounds
+}
+
+// A builder creates instruments and collects their errors.
+type builder struct {
+	meter metric.Meter
+	err   error
+}
+
+func (b *builder) histogram(name, unit, description string, bounds []float64) metric.Float64Histogram {
+	instrument, err := b.meter.Float64Histogram(name, metric.WithUnit(unit), metric.WithDescription(description),
+		metric.WithExplicitBucketBoundaries(bounds...))
+	b.err = errors.Join(b.err, err)
+	return instrument
+}
+
+func (b *builder) gauge(name, unit, description string) metric.Float64ObservableGauge {
+	instrument, err := b.meter.Float64ObservableGauge(name, metric.WithUnit(unit), metric.WithDescription(description))
+	b.err = errors.Join(b.err, err)
+	return instrument
+}
+
+func (b *builder) upDownCounter(name, unit, description string) metric.Int64UpDownCounter {
+	instrument, err := b.meter.Int64UpDownCounter(name, metric.WithUnit(unit), metric.WithDescription(description))
+	b.err = errors.Join(b.err, err)
+	return instrument
+}
+
+func (b *builder) counter(name, unit, description string) metric.Int64Counter {
+	instrument, err := b.meter.Int64Counter(name, metric.WithUnit(unit), metric.WithDescription(description))
+	b.err = errors.Join(b.err, err)
+	return instrument
 }

@@ -1,100 +1,109 @@
 package otel
 
 import (
-	"sync"
-
 	"go.opentelemetry.io/otel"
 	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/metric"
 	"go.opentelemetry.io/otel/trace"
 
+	"github.com/redlatch/redlatch/election"
 	"github.com/redlatch/redlatch/observe"
 )
 
-const scope = "github.com/redlatch/redlatch/contrib/otel"
+const scopeName = "github.com/redlatch/redlatch/contrib/otel"
 
-// Options says where traces and metrics go. nil and zero fields mean the defaults.
+// Options configures an observer. A nil *Options and the zero value of each field select the defaults.
 type Options struct {
-	TracerProvider trace.TracerProvider // Default: otel.GetTracerProvider(), when New is called
-	MeterProvider  metric.MeterProvider // Default: otel.GetMeterProvider(), when New is called
+	// TracerProvider and MeterProvider default to the global providers.
+	TracerProvider trace.TracerProvider
+	MeterProvider  metric.MeterProvider
 
-	// LockName returns the attribute lock.name for the name of a lock; "": none. Each value makes series
-	// of its own, and names often have a number in them: an order's, say. So it returns "order" for
-	// "order/4711". Default: no lock has the attribute.
+	// LockName maps a lock's name to the attribute lock.name, or to "" to omit it. Each value creates its own
+	// time series, so it should drop identifiers, and return "order" for "order/4711". The alerts and the
+	// dashboard treat locks with the same value as one group. The default is to omit the attribute.
 	LockName func(name string) string
 }
 
-// New returns an observer, for redlatch.Options.Observer of one or more providers. It fails if
-// the meter provider does.
+// New returns an observer for the Observer field of redlatch.Options. Several providers may share it. The error
+// is the meter provider's.
 func New(opts *Options) (func(observe.Event), error) {
-	if opts == nil {
-		opts = &Options{}
+	o := Options{}
+	if opts != nil {
+		o = *opts
 	}
-	o := &observer{name: opts.LockName, acquired: map[lease]trace.SpanContext{}}
-	traces, meters := opts.TracerProvider, opts.MeterProvider
-	if traces == nil {
-		traces = otel.GetTracerProvider()
+	if o.TracerProvider == nil {
+		o.TracerProvider = otel.GetTracerProvider()
 	}
-	if meters == nil {
-		meters = otel.GetMeterProvider()
+	if o.MeterProvider == nil {
+		o.MeterProvider = otel.GetMeterProvider()
 	}
-	o.tracer = traces.Tracer(scope)
-	if err := o.metrics.open(meters.Meter(scope)); err != nil {
+
+	metrics, err := newMetrics(o.MeterProvider.Meter(scopeName))
+	if err != nil {
 		return nil, err
 	}
-	return o.observe, nil
+	spans := newSpans(o.TracerProvider.Tracer(scopeName))
+
+	return func(e observe.Event) {
+		g := o.groupOf(e)
+		metrics.observe(e, g)
+		spans.observe(e, g)
+	}, nil
 }
 
-type observer struct {
-	name   func(string) string
-	tracer trace.Tracer
-	metrics
-
-	mu       sync.Mutex
-	acquired map[lease]trace.SpanContext // of the calls that returned the leases that are held
+// A group is the locks that have the same attributes, and so share their time series.
+type group struct {
+	lockType, name   string
+	shared, election bool
 }
 
-// A lease is known by its owner and its token: a process may hand a hold on to several, one by one.
-type lease struct {
-	owner string
+// groupOf returns the group of e's lock, or the zero group if e is not about a lock.
+func (o *Options) groupOf(e observe.Event) group {
+	g := group{lockType: e.Type, shared: e.Shared, election: election.IsEvent(e)}
+	if e.Type != "" && o.LockName != nil {
+		g.name = o.LockName(e.Lock)
+	}
+	return g
+}
+
+// attributes returns the group's attributes, followed by extra.
+func (g group) attributes(extra ...attribute.KeyValue) []attribute.KeyValue {
+	mode := "exclusive"
+	if g.shared {
+		mode = "shared"
+	}
+
+	attrs := []attribute.KeyValue{attribute.String("lock.type", g.lockType), attribute.String("lock.mode", mode)}
+	if g.name != "" {
+		attrs = append(attrs, attribute.String("lock.name", g.name))
+	}
+	if g.election {
+		attrs = append(attrs, attribute.Bool("lock.election", true))
+	}
+	return append(attrs, extra...)
+}
+
+// A leaseKey identifies a lease. Goroutines that pass a lock to each other share an ID, but not a token.
+type leaseKey struct {
+	id    string
 	token int64
 }
 
-func (o *observer) observe(e observe.Event) {
-	attrs := o.lock(e)
-	o.metrics.observe(e, attrs)
-	o.trace(e, attrs)
-}
+func leaseOf(e observe.Event) leaseKey { return leaseKey{e.ID, e.Token} }
 
-// lock returns the attributes of the event's lock, if it is about one.
-func (o *observer) lock(e observe.Event) []attribute.KeyValue {
-	if e.Type == "" {
-		return nil
-	}
-	mode := "exclusive"
-	if e.Shared {
-		mode = "shared"
-	}
-	attrs := make([]attribute.KeyValue, 0, 8)
-	attrs = append(attrs, attribute.String("lock.type", e.Type), attribute.String("lock.mode", mode))
-	if o.name != nil {
-		if name := o.name(e.Lock); name != "" {
-			attrs = append(attrs, attribute.String("lock.name", name))
-		}
-	}
-	return attrs
-}
-
-// outcome says how a call ended.
-func outcome(e observe.Event) attribute.KeyValue {
+// outcomeAttribute says how a call of Lock or TryLock ended.
+func outcomeAttribute(e observe.Event) attribute.KeyValue {
 	if e.Kind == observe.Acquired {
 		return attribute.String("lock.outcome", "acquired")
 	}
 	return attribute.String("lock.outcome", string(e.Reason))
 }
 
-// node returns the attributes of the event's node.
-func node(e observe.Event) []attribute.KeyValue {
+func lossAttribute(reason observe.Reason) attribute.KeyValue {
+	return attribute.String("lock.loss.reason", string(reason))
+}
+
+func nodeAttributes(e observe.Event) []attribute.KeyValue {
 	attrs := []attribute.KeyValue{attribute.Int("lock.node.index", e.Node)}
 	if e.Addr != "" {
 		attrs = append(attrs, attribute.String("server.address", e.Addr))

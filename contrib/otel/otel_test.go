@@ -1,5 +1,7 @@
 package otel_test
 
+// The alerts and the dashboard are tested in examples/monitoring, which keeps Prometheus out of this module.
+
 import (
 	"context"
 	"errors"
@@ -12,185 +14,250 @@ import (
 	"time"
 
 	"go.opentelemetry.io/otel/attribute"
-	"go.opentelemetry.io/otel/codes"
 	"go.opentelemetry.io/otel/sdk/metric"
 	"go.opentelemetry.io/otel/sdk/metric/metricdata"
 	"go.opentelemetry.io/otel/sdk/trace"
 	"go.opentelemetry.io/otel/sdk/trace/tracetest"
 
 	"github.com/redlatch/redlatch"
-	"github.com/redlatch/redlatch/internal/leaktest"
 	"github.com/redlatch/redlatch/contrib/otel"
+	"github.com/redlatch/redlatch/election"
+	"github.com/redlatch/redlatch/internal/leaktest"
 	"github.com/redlatch/redlatch/redlatchtest"
 )
 
 func TestMain(m *testing.M) { os.Exit(leaktest.Check(m.Run())) }
 
-// open returns a provider on one server that is played, and that server.
-func open(t *testing.T, opts *otel.Options) (*redlatch.Provider, *redlatchtest.Node) {
-	t.Helper()
-	observer, err := otel.New(opts)
-	if err != nil {
-		t.Fatal(err)
-	}
-	server := &redlatchtest.Node{}
-	locks, err := redlatch.New(&redlatch.Options{Expiry: 3 * time.Second, Observer: observer}, server)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return locks, server
+// A fixture is a provider whose telemetry the test can read.
+type fixture struct {
+	*testing.T
+	ctx    context.Context // carries the span "request"
+	locks  *redlatch.Provider
+	node   *redlatchtest.Node
+	reader *metric.ManualReader
+	spans  *tracetest.InMemoryExporter
 }
 
-// live takes a lock twice at a time, loses it, and fails to have it.
-func live(ctx context.Context, t *testing.T, locks *redlatch.Provider, server *redlatchtest.Node) {
-	mutex := locks.Mutex("order/4711")
-	first, err := mutex.Lock(ctx)
-	if err != nil {
-		t.Fatal(err)
-	}
-	time.AfterFunc(1500*time.Millisecond, func() {
-		if err := first.Release(ctx); err != nil {
-			t.Error(err)
-		}
-	})
-	second, err := mutex.Lock(ctx) // when the first one has released
-	if err != nil {
-		t.Fatal(err)
-	}
-	server.Restart()
-	<-second.Lost()
-	if lease, err := mutex.TryLock(ctx); err != nil {
-		t.Error(err)
-	} else if _, err := mutex.TryLock(ctx); !errors.Is(err, redlatch.ErrNotAcquired) {
-		t.Errorf("got %v, want %v", err, redlatch.ErrNotAcquired)
-	} else if err := lease.Release(ctx); err != nil {
-		t.Error(err)
-	}
-	server.Fail(nil)
-	if _, err := mutex.TryLock(ctx); err == nil {
-		t.Error("acquired from a server that is away")
-	}
-	server.Recover()
-}
-
-func TestTraces(t *testing.T) {
+func withFixture(t *testing.T, test func(f *fixture)) {
 	synctest.Test(t, func(t *testing.T) {
-		spans := tracetest.NewInMemoryExporter()
-		tracer := trace.NewTracerProvider(trace.WithSyncer(spans))
-		locks, server := open(t, &otel.Options{TracerProvider: tracer})
-		ctx, request := tracer.Tracer("test").Start(context.Background(), "request")
-		live(ctx, t, locks, server)
-		if err := locks.Close(); err != nil {
-			t.Error(err)
-		}
-		request.End()
+		f := &fixture{T: t, node: &redlatchtest.Node{}}
+		f.reader, f.spans = metric.NewManualReader(), tracetest.NewInMemoryExporter()
+		tracers := trace.NewTracerProvider(trace.WithSyncer(f.spans))
+		f.ctx, _ = tracers.Tracer("test").Start(t.Context(), "request")
 
-		var got []string
-		byName := map[string]tracetest.SpanStubs{}
-		for _, s := range spans.GetSpans() {
-			got = append(got, s.Name)
-			byName[s.Name] = append(byName[s.Name], s)
-			if s.Name != "wait mutex" && s.Name != "request" && s.Parent.SpanID() != request.SpanContext().SpanID() {
-				t.Errorf("the parent of %q is not the caller's span", s.Name)
-			}
-		}
-		slices.Sort(got)
-		if want := "acquire mutex 5, hold mutex 3, request 1, wait mutex 1"; count(got) != want {
-			t.Fatalf("got the spans %s, want %s", count(got), want)
-		}
-		calls, holds, wait := byName["acquire mutex"], byName["hold mutex"], byName["wait mutex"][0]
-		if call := calls[1]; wait.Parent.SpanID() != call.SpanContext.SpanID() || call.EndTime.Sub(call.StartTime) < time.Second || wait.EndTime.Sub(wait.StartTime) < time.Second {
-			t.Errorf("the second call is %v and its wait %v, want more than a second each", call, wait)
-		}
-		if lost := holds[1]; lost.Status.Code != codes.Error || lost.Status.Description != "majority" || len(lost.Links) != 1 || lost.Links[0].SpanContext.SpanID() != calls[1].SpanContext.SpanID() {
-			t.Errorf("got %+v, want a loss, with a link to its call", lost)
-		}
-		if holds[0].Status.Code != codes.Unset || calls[3].Status.Code != codes.Unset || calls[4].Status.Code != codes.Error {
-			t.Error("a release or a refusal is an error, or an outage is none")
-		}
-	})
-}
-
-// count says how often each of the sorted words is there.
-func count(words []string) string {
-	var all []string
-	for i := 0; i < len(words); {
-		n := 1
-		for i+n < len(words) && words[i+n] == words[i] {
-			n++
-		}
-		all = append(all, fmt.Sprint(words[i], " ", n))
-		i += n
-	}
-	return strings.Join(all, ", ")
-}
-
-func TestMetrics(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		reader := metric.NewManualReader()
-		locks, server := open(t, &otel.Options{
-			MeterProvider: metric.NewMeterProvider(metric.WithReader(reader)),
-			LockName:      func(name string) string { kind, _, _ := strings.Cut(name, "/"); return kind },
+		observer, err := otel.New(&otel.Options{
+			TracerProvider: tracers,
+			MeterProvider:  metric.NewMeterProvider(metric.WithReader(f.reader)),
+			LockName:       func(name string) string { return strings.Split(name, "/")[0] },
 		})
-		live(t.Context(), t, locks, server)
-		held, err := locks.RWMutex("catalogue").RLock(t.Context())
 		if err != nil {
 			t.Fatal(err)
 		}
-		time.Sleep(10 * time.Millisecond) // events come a moment later
-		got := read(t, reader)
-		for _, want := range []string{
-			"lock.client.acquire.duration{lock.mode=exclusive,lock.name=order,lock.outcome=acquired,lock.type=mutex} 3",
-			"lock.client.acquire.duration{lock.mode=exclusive,lock.name=order,lock.outcome=others,lock.type=mutex} 1",
-			"lock.client.acquire.duration{lock.mode=exclusive,lock.name=order,lock.outcome=outage,lock.type=mutex} 1",
-			"lock.client.wait.duration{lock.mode=exclusive,lock.name=order,lock.outcome=acquired,lock.type=mutex} 1",
-			"lock.client.hold.duration{lock.mode=exclusive,lock.name=order,lock.type=mutex} 3",
-			"lock.client.waiting{lock.mode=exclusive,lock.name=order,lock.type=mutex} 0",
-			"lock.client.held{lock.mode=exclusive,lock.name=order,lock.type=mutex} 0",
-			"lock.client.held{lock.mode=shared,lock.name=catalogue,lock.type=rw} 1",
-			"lock.client.lost{lock.loss.reason=majority,lock.mode=exclusive,lock.name=order,lock.type=mutex} 1",
-			"lock.client.lost{lock.loss.reason=deadline,lock.mode=exclusive,lock.name=order,lock.type=mutex} 0",
-			"lock.client.nodes.lost{lock.node.index=0} 0",
-			"lock.client.node.failures{lock.node.failure=node lost,lock.node.index=0} 1",
-			"lock.client.extension.validity{lock.mode=exclusive,lock.name=order,lock.type=mutex} 1",
-		} {
-			if !slices.Contains(got, want) {
-				t.Errorf("there is no %s in\n%s", want, strings.Join(got, "\n"))
+		f.locks = redlatchtest.New(t, &redlatch.Options{Observer: observer}, f.node)
+		test(f)
+	})
+}
+
+func (f *fixture) lock(l redlatch.Locker) *redlatch.Lease {
+	f.Helper()
+	lease, err := l.Lock(f.ctx)
+	if err != nil {
+		f.Fatal(err)
+	}
+	return lease
+}
+
+// holdFor acquires the named mutex, and releases it in the background after d.
+func (f *fixture) holdFor(name string, d time.Duration) {
+	f.Helper()
+	lease := f.lock(f.locks.Mutex(name))
+	time.AfterFunc(d, func() { lease.Release(f.ctx) })
+}
+
+func awaitEvents() { time.Sleep(10 * time.Millisecond) }
+
+// wantMetrics checks for lines such as "held{exclusive,order,mutex} 1". They have the attributes' values in the
+// order of their keys, and for a histogram the number of samples.
+func (f *fixture) wantMetrics(want ...string) {
+	f.Helper()
+	awaitEvents()
+	var data metricdata.ResourceMetrics
+	if err := f.reader.Collect(f.ctx, &data); err != nil {
+		f.Fatal(err)
+	}
+
+	var got []string
+	for _, m := range data.ScopeMetrics[0].Metrics {
+		add := func(attrs attribute.Set, value float64) {
+			var values []string
+			for _, attr := range attrs.ToSlice() {
+				values = append(values, fmt.Sprint(attr.Value.AsInterface()))
+			}
+			name := strings.TrimPrefix(m.Name, "lock.client.")
+			got = append(got, fmt.Sprintf("%s{%s} %.0f", name, strings.Join(values, ","), value))
+		}
+
+		switch data := m.Data.(type) {
+		case metricdata.Sum[int64]:
+			for _, p := range data.DataPoints {
+				add(p.Attributes, float64(p.Value))
+			}
+		case metricdata.Gauge[float64]:
+			for _, p := range data.DataPoints {
+				add(p.Attributes, p.Value)
+			}
+		case metricdata.Histogram[float64]:
+			for _, p := range data.DataPoints {
+				add(p.Attributes, float64(p.Count))
 			}
 		}
-		if err := held.Release(t.Context()); err != nil {
-			t.Error(err)
+	}
+
+	for _, line := range want {
+		if !slices.Contains(got, line) {
+			f.Errorf("%s is missing from:\n%s", line, strings.Join(got, "\n"))
 		}
-		if err := locks.Close(); err != nil {
-			t.Error(err)
+	}
+}
+
+// wantSpans checks each span's name, duration and error status, and returns the spans.
+func (f *fixture) wantSpans(want ...string) tracetest.SpanStubs {
+	f.Helper()
+	awaitEvents()
+	spans := f.spans.GetSpans()
+
+	var got []string
+	for _, s := range spans {
+		line := fmt.Sprint(s.Name, " ", s.EndTime.Sub(s.StartTime).Round(time.Second), " ", s.Status.Description)
+		got = append(got, strings.TrimSpace(line))
+	}
+	if !slices.Equal(got, want) {
+		f.Fatalf("got the spans %q, want %q", got, want)
+	}
+	return spans
+}
+
+func TestWaitAndHoldAreRecorded(t *testing.T) {
+	withFixture(t, func(f *fixture) {
+		f.holdFor("order/1", 15*time.Second)
+		if _, err := f.locks.Mutex("order/1").TryLock(f.ctx); !errors.Is(err, redlatch.ErrNotAcquired) {
+			f.Fatalf("TryLock = %v, want ErrNotAcquired", err)
 		}
-		if got := read(t, reader); !slices.Contains(got, "lock.client.held{lock.mode=shared,lock.name=catalogue,lock.type=rw} 0") {
-			t.Errorf("a lease is held after the provider was closed: %q", got)
+		f.lock(f.locks.Mutex("order/1")).Release(f.ctx)
+
+		f.wantMetrics(
+			"acquire.duration{exclusive,order,acquired,mutex} 2",
+			"acquire.duration{exclusive,order,contended,mutex} 1",
+			"hold.duration{exclusive,order,mutex} 2",
+			"extension.headroom{exclusive,order,mutex} 1",
+			"waiting{exclusive,order,mutex} 0",
+			"held{exclusive,order,mutex} 0",
+			"lost{deadline,exclusive,order,mutex} 0",
+			"release.failures{exclusive,order,mutex} 0",
+		)
+	})
+}
+
+func TestSpansAreChildrenOfTheCallersSpan(t *testing.T) {
+	withFixture(t, func(f *fixture) {
+		other := redlatchtest.New(f.T, nil, f.node)
+		blocker := f.lock(other.Mutex("order/1"))
+		time.AfterFunc(2*time.Second, func() { blocker.Release(f.ctx) })
+		f.locks.Mutex("order/1").TryLock(f.ctx)
+		f.holdFor("order/1", 3*time.Second)
+		time.Sleep(3 * time.Second)
+
+		spans := f.wantSpans("acquire mutex 0s", "wait mutex 2s", "acquire mutex 2s", "hold mutex 3s")
+		wait, call, hold := spans[1], spans[2], spans[3]
+		if !call.Parent.IsValid() || !hold.Parent.Equal(call.Parent) || !wait.Parent.Equal(call.SpanContext) {
+			f.Error("the call and the lease must be children of the request, and the wait a child of the call")
+		}
+		if len(hold.Links) != 1 || !hold.Links[0].SpanContext.Equal(call.SpanContext) {
+			f.Errorf("the lease has the links %v, want one to its call", hold.Links)
 		}
 	})
 }
 
-// read returns all that is measured: of a histogram, how many values it has.
-func read(t *testing.T, reader metric.Reader) (all []string) {
-	t.Helper()
-	var data metricdata.ResourceMetrics
-	if err := reader.Collect(t.Context(), &data); err != nil {
-		t.Fatal(err)
-	}
-	add := func(name string, attrs attribute.Set, value any) {
-		all = append(all, fmt.Sprintf("%s{%s} %d", name, attrs.Encoded(attribute.DefaultEncoder()), value))
-	}
-	for _, m := range data.ScopeMetrics[0].Metrics {
-		switch d := m.Data.(type) {
-		case metricdata.Sum[int64]:
-			for _, p := range d.DataPoints {
-				add(m.Name, p.Attributes, p.Value)
-			}
-		case metricdata.Histogram[float64]:
-			for _, p := range d.DataPoints {
-				add(m.Name, p.Attributes, p.Count)
-			}
+func TestOutageAndLossAreRecorded(t *testing.T) {
+	withFixture(t, func(f *fixture) {
+		lease := f.lock(f.locks.RWMutex("catalog").RLocker())
+		f.node.Fail(nil)
+		<-lease.Lost()
+		f.locks.Mutex("order/1").TryLock(f.ctx)
+
+		f.wantSpans("acquire rw 0s", "hold rw 30s lease lost", "acquire mutex 0s outage")
+		f.wantMetrics(
+			"lost{deadline,shared,catalog,rw} 1",
+			"held{shared,catalog,rw} 0",
+			"acquire.duration{exclusive,order,outage,mutex} 1",
+			"extension.failures{0} 1",
+			"nodes.down{0} 1",
+		)
+
+		f.node.Recover()
+		f.lock(f.locks.Mutex("order/1")).Release(f.ctx)
+		f.wantMetrics("nodes.down{0} 0")
+	})
+}
+
+func TestFailedReleaseIsRecorded(t *testing.T) {
+	withFixture(t, func(f *fixture) {
+		lease := f.lock(f.locks.Mutex("order/1"))
+		f.node.Fail(nil)
+		lease.Release(f.ctx)
+
+		f.wantSpans("acquire mutex 0s", "hold mutex 0s release not confirmed")
+		f.wantMetrics("release.failures{exclusive,order,mutex} 1", "lost{deadline,exclusive,order,mutex} 0")
+	})
+}
+
+func TestFixedTTLIsNeitherStuckNorLost(t *testing.T) {
+	withFixture(t, func(f *fixture) {
+		mutex, err := f.locks.Mutex("digest").With(redlatch.LockOptions{TTL: time.Minute})
+		if err != nil {
+			f.Fatal(err)
 		}
-	}
-	return all
+		f.lock(mutex)
+		time.Sleep(50 * time.Second)
+		f.wantMetrics("held{exclusive,digest,mutex} 1", "oldest_lease{exclusive,digest,mutex} 0")
+
+		time.Sleep(time.Minute)
+		f.wantSpans("acquire mutex 0s", "hold mutex 59s")
+		f.wantMetrics("held{exclusive,digest,mutex} 0", "lost{deadline,exclusive,digest,mutex} 0")
+	})
+}
+
+func TestStuckLockIsNotHiddenByItsGroup(t *testing.T) {
+	withFixture(t, func(f *fixture) {
+		f.holdFor("order/9", 100*time.Second)
+		for range 2 {
+			go redlatch.Do(f.ctx, f.locks.Mutex("order/9"), func(context.Context) error {
+				time.Sleep(5 * time.Second)
+				return nil
+			})
+		}
+		for range 60 {
+			f.holdFor("order/1", time.Second) // each call waits for the previous one
+		}
+		f.wantMetrics("oldest_lease{exclusive,order,mutex} 59", "longest_stall{exclusive,order,mutex} 59")
+
+		time.Sleep(43 * time.Second) // the first waiter has had the lock for 2 s
+		f.wantMetrics("oldest_lease{exclusive,order,mutex} 0", "longest_stall{exclusive,order,mutex} 2")
+		time.Sleep(time.Minute)
+		f.wantMetrics("longest_stall{exclusive,order,mutex} 0")
+	})
+}
+
+func TestElectionsAreMarked(t *testing.T) {
+	withFixture(t, func(f *fixture) {
+		ctx, cancel := context.WithCancel(f.ctx)
+		defer cancel()
+		for range 2 {
+			go election.Run(ctx, f.locks.Mutex("leader"), func(ctx context.Context) error {
+				<-ctx.Done()
+				return nil
+			})
+		}
+		f.wantMetrics("held{true,exclusive,leader,mutex} 1", "waiting{true,exclusive,leader,mutex} 1")
+	})
 }

@@ -1,0 +1,124 @@
+package otel
+
+import (
+	"sync"
+	"time"
+
+	"github.com/redlatch/redlatch/observe"
+)
+
+// activity tracks the leases and waits that are in progress. Histograms show only what has ended, and counts are
+// dominated by a group's healthy locks, so neither would reveal one lock that is stuck.
+type activity struct {
+	mu     sync.Mutex
+	groups map[group]bool // those that have ever had a lease
+	leases map[leaseKey]*liveLease
+	queues map[queueKey]*queue
+}
+
+type liveLease struct {
+	group    group
+	start    time.Time
+	validity time.Duration // at the start
+
+	// A lease with a fixed TTL may be left to expire on purpose. Only one that is extended can be stuck.
+	extended bool
+}
+
+// A queueKey identifies one lock by its full name.
+type queueKey struct {
+	group group
+	lock  string
+}
+
+// A queue is the calls in this process that are waiting for one lock.
+type queue struct {
+	length       int       // always positive
+	lastProgress time.Time // when a call last got the lock, or else when the first began to wait
+}
+
+func newActivity() *activity {
+	return &activity{groups: map[group]bool{}, leases: map[leaseKey]*liveLease{}, queues: map[queueKey]*queue{}}
+}
+
+func (a *activity) startWait(e observe.Event, g group) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	key := queueKey{g, e.Lock}
+	if a.queues[key] == nil {
+		a.queues[key] = &queue{lastProgress: e.Time}
+	}
+	a.queues[key].length++
+}
+
+func (a *activity) endWait(e observe.Event, g group) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	key := queueKey{g, e.Lock}
+	q := a.queues[key]
+	if q == nil {
+		return
+	}
+
+	if e.Kind == observe.Acquired {
+		q.lastProgress = e.Time
+	}
+	if q.length--; q.length == 0 {
+		delete(a.queues, key)
+	}
+}
+
+// startLease reports whether the lease is the first that its group has ever had.
+func (a *activity) startLease(e observe.Event, g group) (isFirst bool) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.leases[leaseOf(e)] = &liveLease{group: g, start: e.Time, validity: e.Validity}
+
+	isFirst = !a.groups[g]
+	a.groups[g] = true
+	return isFirst
+}
+
+// extendLease returns the share of its initial validity that the lease had left.
+func (a *activity) extendLease(e observe.Event) (headroom float64) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	lease := a.leases[leaseOf(e)]
+	if lease == nil {
+		return 1
+	}
+
+	lease.extended = true
+	return min(float64(e.Validity)/float64(lease.validity), 1)
+}
+
+func (a *activity) endLease(e observe.Event) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	delete(a.leases, leaseOf(e))
+}
+
+type groupAges struct{ oldestLease, longestStall time.Duration }
+
+// ages returns the worst case in each group.
+func (a *activity) ages(now time.Time) map[group]groupAges {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+
+	worst := make(map[group]groupAges, len(a.groups))
+	for g := range a.groups {
+		worst[g] = groupAges{}
+	}
+	for _, lease := range a.leases {
+		if ages := worst[lease.group]; lease.extended {
+			ages.oldestLease = max(ages.oldestLease, now.Sub(lease.start))
+			worst[lease.group] = ages
+		}
+	}
+	for key, q := range a.queues {
+		ages := worst[key.group]
+		ages.longestStall = max(ages.longestStall, now.Sub(q.lastProgress))
+		worst[key.group] = ages
+	}
+	return worst
+}
