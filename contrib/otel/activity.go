@@ -1,19 +1,21 @@
 package otel
 
 import (
+	"slices"
 	"sync"
 	"time"
 
 	"github.com/redlatch/redlatch/observe"
 )
 
-// activity tracks the leases and waits that are in progress. Histograms show only what has ended, and counts are
-// dominated by a group's healthy locks, so neither would reveal one lock that is stuck.
+// activity tracks the leases, waits and outages that are in progress. Histograms show only what has ended, and
+// counts are dominated by a group's healthy locks, so neither would reveal one lock that is stuck.
 type activity struct {
 	mu     sync.Mutex
 	groups map[group]bool // those that have ever had a lease
 	leases map[leaseKey]*liveLease
 	queues map[queueKey]*queue
+	down   map[int][]string // the addresses of failed nodes, by index; several if providers share the observer
 }
 
 type liveLease struct {
@@ -38,7 +40,12 @@ type queue struct {
 }
 
 func newActivity() *activity {
-	return &activity{groups: map[group]bool{}, leases: map[leaseKey]*liveLease{}, queues: map[queueKey]*queue{}}
+	return &activity{
+		groups: map[group]bool{},
+		leases: map[leaseKey]*liveLease{},
+		queues: map[queueKey]*queue{},
+		down:   map[int][]string{},
+	}
 }
 
 func (a *activity) startWait(e observe.Event, g group) {
@@ -96,6 +103,27 @@ func (a *activity) endLease(e observe.Event) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	delete(a.leases, leaseOf(e))
+}
+
+func (a *activity) startOutage(e observe.Event) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.down[e.Node] = append(a.down[e.Node], e.Addr)
+}
+
+// endOutage returns the address under which the node went down. After a failover, e may have another.
+func (a *activity) endOutage(e observe.Event) (addr string) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	addrs := a.down[e.Node]
+	if len(addrs) == 0 {
+		return e.Addr
+	}
+
+	i := max(slices.Index(addrs, e.Addr), 0)
+	addr = addrs[i]
+	a.down[e.Node] = slices.Delete(addrs, i, i+1)
+	return addr
 }
 
 type groupAges struct{ oldestLease, longestStall time.Duration }

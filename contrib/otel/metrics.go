@@ -76,11 +76,12 @@ func (m *metrics) observe(e observe.Event, g group) {
 	case observe.Released, observe.Lost:
 		m.recordLeaseEnd(ctx, e, g)
 	case observe.ExtensionFailed:
-		m.extensionFailures.Add(ctx, 1, metric.WithAttributes(nodeAttributes(e)...))
+		m.extensionFailures.Add(ctx, 1, nodeOption(e.Node, e.Addr))
 	case observe.NodeDown:
-		m.nodesDown.Add(ctx, 1, metric.WithAttributes(nodeAttributes(e)...))
+		m.activity.startOutage(e)
+		m.nodesDown.Add(ctx, 1, nodeOption(e.Node, e.Addr))
 	case observe.NodeUp:
-		m.nodesDown.Add(ctx, -1, metric.WithAttributes(nodeAttributes(e)...))
+		m.nodesDown.Add(ctx, -1, nodeOption(e.Node, m.activity.endOutage(e)))
 	case observe.Dropped:
 		m.dropped.Add(ctx, int64(e.Count))
 	}
@@ -131,6 +132,14 @@ func (m *metrics) observeGauges(_ context.Context, o metric.Observer) error {
 
 func (g group) option(extra ...attribute.KeyValue) metric.MeasurementOption {
 	return metric.WithAttributeSet(attribute.NewSet(g.attributes(extra...)...))
+}
+
+func nodeOption(index int, addr string) metric.MeasurementOption {
+	attrs := []attribute.KeyValue{attribute.Int("lock.node.index", index)}
+	if addr != "" {
+		attrs = append(attrs, attribute.String("server.address", addr))
+	}
+	return metric.WithAttributes(attrs...)
 }
 
 // durationBuckets returns bucket boundaries in seconds from low, which must be a power of ten, to about high.

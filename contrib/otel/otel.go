@@ -102,11 +102,3 @@ func outcomeAttribute(e observe.Event) attribute.KeyValue {
 func lossAttribute(reason observe.Reason) attribute.KeyValue {
 	return attribute.String("lock.loss.reason", string(reason))
 }
-
-func nodeAttributes(e observe.Event) []attribute.KeyValue {
-	attrs := []attribute.KeyValue{attribute.Int("lock.node.index", e.Node)}
-	if e.Addr != "" {
-		attrs = append(attrs, attribute.String("server.address", e.Addr))
-	}
-	return attrs
-}

@@ -23,6 +23,7 @@ import (
 	"github.com/redlatch/redlatch/contrib/otel"
 	"github.com/redlatch/redlatch/election"
 	"github.com/redlatch/redlatch/internal/leaktest"
+	"github.com/redlatch/redlatch/observe"
 	"github.com/redlatch/redlatch/redlatchtest"
 )
 
@@ -31,11 +32,12 @@ func TestMain(m *testing.M) { os.Exit(leaktest.Check(m.Run())) }
 // A fixture is a provider whose telemetry the test can read.
 type fixture struct {
 	*testing.T
-	ctx    context.Context // carries the span "request"
-	locks  *redlatch.Provider
-	node   *redlatchtest.Node
-	reader *metric.ManualReader
-	spans  *tracetest.InMemoryExporter
+	ctx     context.Context // carries the span "request"
+	locks   *redlatch.Provider
+	node    *redlatchtest.Node
+	observe func(observe.Event)
+	reader  *metric.ManualReader
+	spans   *tracetest.InMemoryExporter
 }
 
 func withFixture(t *testing.T, test func(f *fixture)) {
@@ -53,6 +55,7 @@ func withFixture(t *testing.T, test func(f *fixture)) {
 		if err != nil {
 			t.Fatal(err)
 		}
+		f.observe = observer
 		f.locks = redlatchtest.New(t, &redlatch.Options{Observer: observer}, f.node)
 		test(f)
 	})
@@ -197,6 +200,15 @@ func TestOutageAndLossAreRecorded(t *testing.T) {
 		f.node.Recover()
 		f.lock(f.locks.Mutex("order/1")).Release(f.ctx)
 		f.wantMetrics("nodes.down{0} 0")
+	})
+}
+
+func TestOutageEndsWhenNodeComesBackAtAnotherAddress(t *testing.T) {
+	withFixture(t, func(f *fixture) {
+		f.observe(observe.Event{Kind: observe.NodeDown, Addr: "old-primary"})
+		f.observe(observe.Event{Kind: observe.NodeDown, Addr: "another-providers"})
+		f.observe(observe.Event{Kind: observe.NodeUp, Addr: "new-primary"})
+		f.wantMetrics("nodes.down{0,old-primary} 0", "nodes.down{0,another-providers} 1")
 	})
 }
 
