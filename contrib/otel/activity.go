@@ -12,8 +12,8 @@ import (
 // counts are dominated by a group's healthy locks, so neither would reveal one lock that is stuck.
 type activity struct {
 	mu     sync.Mutex
-	groups map[group]bool // those that have ever had a lease
-	leases map[leaseKey]*liveLease
+	groups map[group]bool         // those that have ever had a lease
+	leases map[leaseKey]liveLease // except those with a fixed TTL, which may be left to expire on purpose
 	queues map[queueKey]*queue
 	down   map[int][]string // the addresses of failed nodes, by index; several if providers share the observer
 }
@@ -22,9 +22,6 @@ type liveLease struct {
 	group    group
 	start    time.Time
 	validity time.Duration // at the start
-
-	// A lease with a fixed TTL may be left to expire on purpose. Only one that is extended can be stuck.
-	extended bool
 }
 
 // A queueKey identifies one lock by its full name.
@@ -42,7 +39,7 @@ type queue struct {
 func newActivity() *activity {
 	return &activity{
 		groups: map[group]bool{},
-		leases: map[leaseKey]*liveLease{},
+		leases: map[leaseKey]liveLease{},
 		queues: map[queueKey]*queue{},
 		down:   map[int][]string{},
 	}
@@ -79,24 +76,24 @@ func (a *activity) endWait(e observe.Event, g group) {
 func (a *activity) startLease(e observe.Event, g group) (isFirst bool) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	a.leases[leaseOf(e)] = &liveLease{group: g, start: e.Time, validity: e.Validity}
+	if !e.Fixed {
+		a.leases[leaseOf(e)] = liveLease{group: g, start: e.Time, validity: e.Validity}
+	}
 
 	isFirst = !a.groups[g]
 	a.groups[g] = true
 	return isFirst
 }
 
-// extendLease returns the share of its initial validity that the lease had left.
-func (a *activity) extendLease(e observe.Event) (headroom float64) {
+// headroom returns the share of its initial validity that a lease had left when it was extended automatically.
+func (a *activity) headroom(e observe.Event) (share float64, ok bool) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	lease := a.leases[leaseOf(e)]
-	if lease == nil {
-		return 1
+	lease, ok := a.leases[leaseOf(e)]
+	if !ok {
+		return 0, false
 	}
-
-	lease.extended = true
-	return min(float64(e.Validity)/float64(lease.validity), 1)
+	return min(float64(e.Validity)/float64(lease.validity), 1), true
 }
 
 func (a *activity) endLease(e observe.Event) {
@@ -138,10 +135,9 @@ func (a *activity) ages(now time.Time) map[group]groupAges {
 		worst[g] = groupAges{}
 	}
 	for _, lease := range a.leases {
-		if ages := worst[lease.group]; lease.extended {
-			ages.oldestLease = max(ages.oldestLease, now.Sub(lease.start))
-			worst[lease.group] = ages
-		}
+		ages := worst[lease.group]
+		ages.oldestLease = max(ages.oldestLease, now.Sub(lease.start))
+		worst[lease.group] = ages
 	}
 	for key, q := range a.queues {
 		ages := worst[key.group]

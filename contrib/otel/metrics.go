@@ -36,7 +36,7 @@ func newMetrics(meter metric.Meter) (*metrics, error) {
 			"Share of a lease's validity that was left when it was extended", fractionBuckets()),
 
 		oldestLease: b.gauge("lock.client.oldest_lease", "s",
-			"Age of the oldest lease that has been extended"),
+			"Age of the oldest lease, not counting those with a fixed TTL"),
 		longestStall: b.gauge("lock.client.longest_stall", "s",
 			"Longest time for which calls have waited for one lock without any of them getting it"),
 
@@ -72,7 +72,9 @@ func (m *metrics) observe(e observe.Event, g group) {
 	case observe.NotAcquired:
 		m.recordCall(ctx, e, g)
 	case observe.Extended:
-		m.headroom.Record(ctx, m.activity.extendLease(e), g.option())
+		if share, ok := m.activity.headroom(e); ok {
+			m.headroom.Record(ctx, share, g.option())
+		}
 	case observe.Released, observe.Lost:
 		m.recordLeaseEnd(ctx, e, g)
 	case observe.ExtensionFailed:

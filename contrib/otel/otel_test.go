@@ -254,7 +254,7 @@ func TestStuckLockIsNotHiddenByItsGroup(t *testing.T) {
 		f.wantMetrics("oldest_lease{exclusive,order,mutex} 59", "longest_stall{exclusive,order,mutex} 59")
 
 		time.Sleep(43 * time.Second) // the first waiter has had the lock for 2 s
-		f.wantMetrics("oldest_lease{exclusive,order,mutex} 0", "longest_stall{exclusive,order,mutex} 2")
+		f.wantMetrics("oldest_lease{exclusive,order,mutex} 2", "longest_stall{exclusive,order,mutex} 2")
 		time.Sleep(time.Minute)
 		f.wantMetrics("longest_stall{exclusive,order,mutex} 0")
 	})
