@@ -91,7 +91,7 @@ func checkExclusive(lock redlatch.Locker) error {
 		return nil // only its author knows what a custom Locker admits
 	}
 	if spec := resource.Spec(); 2*spec.Weight <= spec.Capacity {
-		return resource.Wrap(fmt.Errorf("%w: it admits several holders, so it cannot elect a leader", redlatch.ErrInvalid))
+		return resource.Wrap(fmt.Errorf("%w: an election needs a lock with only one holder", redlatch.ErrInvalid))
 	}
 	return nil
 }

@@ -285,7 +285,8 @@ func TestElectionEventsExcludeLocksThatTheLeaderTakes(t *testing.T) {
 
 	_ = election.Run(t.Context(), locks.Mutex("leader"), func(ctx context.Context) error {
 		lease, _ := redlatch.FromContext(ctx)
-		return redlatch.Do(lease.Context(), locks.Mutex("order"), func(context.Context) error { return errLeaderFailed })
+		fail := func(context.Context) error { return errLeaderFailed }
+		return redlatch.Do(lease.Context(), locks.Mutex("order"), fail)
 	})
 	if err := locks.Close(); err != nil { // this waits for the observer
 		t.Error(err)
