@@ -1,0 +1,207 @@
+package monitoring
+
+import (
+	"cmp"
+	"fmt"
+	"os"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/redlatch/redlatch"
+)
+
+const (
+	troubleTime  = 8 * time.Minute // how long most incidents last
+	recoveryTime = 4 * time.Minute // how soon afterwards the pages must have stopped
+)
+
+// An alert must start to fire within some time of the start of an incident.
+type alert struct {
+	name, lockType, lockName string
+	within                   time.Duration
+}
+
+// In each incident the listed alerts must fire, and no others.
+var incidents = []struct {
+	name     string
+	start    func(*service)
+	duration time.Duration // the default is troubleTime
+	want     []alert
+}{
+	{
+		name:     "healthy",
+		duration: 15 * time.Minute,
+		start: func(s *service) {
+			// Both replicas start a long job, and one of them is refused.
+			s.startHolding(s.mutex(0, "export"), 12*time.Minute)
+			s.mutex(1, "export").TryLock(s.ctx)
+
+			// A lock is left to expire on purpose, and refuses everyone until then.
+			digest, _ := s.mutex(0, "digest").With(redlatch.LockOptions{TTL: 12 * time.Minute})
+			s.startHolding(digest, time.Hour)
+			s.every(time.Minute, func() { s.hold(redlatch.Within(s.mutex(1, "digest"), 0), time.Second) })
+
+			// A popular order always has waiters.
+			for i := range s.replicas {
+				s.every(0, func() { s.hold(s.mutex(i, "order/1"), 25*time.Second) })
+			}
+		},
+	},
+	{
+		name:  "short failover",
+		start: func(s *service) { s.failNodes(17*time.Second, 0, 1, 2) },
+	},
+	{
+		name: "one order hangs and a call waits for it",
+		start: func(s *service) {
+			s.startHolding(s.mutex(0, "order/9"), troubleTime)
+			s.startHolding(s.mutex(1, "order/9"), orderTime)
+		},
+		want: []alert{{"RedlatchHolderHangs", "mutex", "order", 7 * time.Minute}},
+	},
+	{
+		name: "one order hangs and calls give up on it",
+		start: func(s *service) {
+			s.startHolding(s.mutex(0, "order/9"), troubleTime)
+			s.every(time.Minute, func() { s.hold(redlatch.Within(s.mutex(1, "order/9"), 2*time.Second), orderTime) })
+		},
+		want: []alert{{"RedlatchHolderHangs", "mutex", "order", 7 * time.Minute}},
+	},
+	{
+		name: "one order hangs in a process without metrics",
+		start: func(s *service) {
+			s.startHolding(s.outsider.Mutex("order/9"), troubleTime)
+			s.startHolding(s.mutex(1, "order/9"), orderTime)
+		},
+		want: []alert{{"RedlatchHolderHangs", "mutex", "order", 7 * time.Minute}},
+	},
+	{
+		name: "all workers hang",
+		start: func(s *service) {
+			s.workersHang.Store(true)
+			time.AfterFunc(troubleTime, func() { s.workersHang.Store(false) })
+		},
+		want: []alert{{"RedlatchPoolStalled", "semaphore", "pool", 3 * time.Minute}},
+	},
+	{
+		name:  "the first node fails",
+		start: func(s *service) { s.failNodes(troubleTime, 0) },
+		want: []alert{
+			{"RedlatchSemaphoreNodeDown", "", "", 90 * time.Second},
+			{"RedlatchOutage", "semaphore", "", 5 * time.Minute},
+			{"RedlatchNodeDown", "", "", 6 * time.Minute},
+		},
+	},
+	{
+		name:  "another node fails",
+		start: func(s *service) { s.failNodes(troubleTime, 2) },
+		want:  []alert{{"RedlatchNodeDown", "", "", 6 * time.Minute}},
+	},
+	{
+		name:  "a majority fails",
+		start: func(s *service) { s.failNodes(troubleTime, 1, 2) },
+		want: []alert{
+			{"RedlatchOutage", "mutex", "", 4*time.Minute + 30*time.Second},
+			{"RedlatchLeaseLost", "", "", time.Minute},
+			{"RedlatchNodeDown", "", "", 6 * time.Minute},
+		},
+	},
+	{
+		name: "a majority fails while a call is waiting",
+		start: func(s *service) {
+			s.startHolding(s.outsider.RWMutex("catalog"), troubleTime)
+			s.startHolding(s.replicas[0].locks.RWMutex("catalog"), time.Second)
+			s.failNodes(troubleTime, 1, 2)
+		},
+		want: []alert{
+			{"RedlatchOutage", "rw", "", 4*time.Minute + 30*time.Second},
+			{"RedlatchOutage", "mutex", "", 4*time.Minute + 30*time.Second},
+			{"RedlatchLeaseLost", "", "", time.Minute},
+			{"RedlatchNodeDown", "", "", 6 * time.Minute},
+		},
+	},
+	{
+		name: "the nodes lose their data",
+		start: func(s *service) {
+			for _, node := range s.nodes {
+				node.Restart()
+			}
+		},
+		want: []alert{{"RedlatchLeaseLost", "", "", time.Minute}},
+	},
+	{
+		name:     "a lease is never released",
+		duration: 62 * time.Minute,
+		start:    func(s *service) { s.startHolding(s.mutex(0, "order/9"), 62*time.Minute) },
+		want:     []alert{{"RedlatchLeaseLeaked", "mutex", "order", 61 * time.Minute}},
+	},
+}
+
+func (a alert) labels() string {
+	labels := fmt.Sprintf("alertname=%q", a.name)
+	if a.lockType != "" {
+		labels += fmt.Sprintf(", lock_type=%q", a.lockType)
+	}
+	if a.lockName != "" {
+		labels += fmt.Sprintf(", lock_name=%q", a.lockName)
+	}
+	return "{" + labels + "}"
+}
+
+func TestAlertsMatchIncidents(t *testing.T) {
+	promtool := findProgram(t, "promtool")
+	for _, incident := range incidents {
+		t.Run(incident.name, func(t *testing.T) {
+			t.Parallel()
+			end := cmp.Or(incident.duration, troubleTime) + recoveryTime
+
+			everFired := check{
+				at:    end,
+				query: `group by (alertname, lock_type, lock_name) (count_over_time(ALERTS{alertstate="firing"}[1d]))`,
+				want:  map[string]float64{},
+			}
+			checks := []check{everFired, {at: end, query: `ALERTS{alertstate="firing", severity="page"}`}}
+			for _, a := range incident.want {
+				everFired.want[a.labels()] = 1
+				checks = append(checks, check{
+					at:    a.within,
+					query: fmt.Sprintf(`group(ALERTS%s and ALERTS{alertstate="firing"})`, a.labels()),
+					want:  map[string]float64{"{}": 1},
+				})
+			}
+
+			record(t, end, incident.start).verify(t, promtool, checks...)
+		})
+	}
+}
+
+func TestEveryAlertHasAnIncidentAndARunbook(t *testing.T) {
+	rules, runbooks := readFile(t, rulesFile), readFile(t, "../../docs/monitoring.md")
+	var tested []string
+	for _, incident := range incidents {
+		for _, a := range incident.want {
+			tested = append(tested, a.name)
+		}
+	}
+
+	for _, match := range regexp.MustCompile(`- alert: (\w+)`).FindAllStringSubmatch(rules, -1) {
+		name := match[1]
+		if !slices.Contains(tested, name) {
+			t.Errorf("no incident fires %s", name)
+		}
+		if !strings.Contains(runbooks, "### "+name+"\n") {
+			t.Errorf("%s has no runbook", name)
+		}
+	}
+}
+
+func readFile(t *testing.T, path string) string {
+	content, err := os.ReadFile(path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return string(content)
+}

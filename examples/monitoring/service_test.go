@@ -1,0 +1,147 @@
+package monitoring
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/redlatch/redlatch"
+	"github.com/redlatch/redlatch/election"
+	"github.com/redlatch/redlatch/redlatchtest"
+)
+
+// A service is two replicas on three Redis nodes. They elect a leader, share a pool that always has more workers
+// than permits, and lock each order that they process.
+type service struct {
+	t        *testing.T
+	nodes    []*redlatchtest.Node
+	replicas []replica
+	outsider *redlatch.Provider // another program on the same nodes, which exports no metrics
+
+	ctx         context.Context // ends when the service stops
+	running     sync.WaitGroup
+	workersHang atomic.Bool
+}
+
+type replica struct {
+	locks   *redlatch.Provider
+	metrics *http.ServeMux
+}
+
+const (
+	orderTime = time.Second + 2*time.Millisecond // how long an order's lock is held
+	jobTime   = 20 * time.Second                 // how long a worker holds a permit
+)
+
+func startService(t *testing.T) *service {
+	ctx, stop := context.WithCancel(context.Background())
+	s := &service{t: t, ctx: ctx, nodes: []*redlatchtest.Node{{}, {}, {}}}
+
+	for range 2 {
+		mux := http.NewServeMux()
+		observer, err := newObserver(mux)
+		if err != nil {
+			t.Fatal(err)
+		}
+		// Waiters that rarely poll keep the simulation cheap.
+		opts := &redlatch.Options{Observer: observer, MinBusyWait: 10 * time.Second, MaxBusyWait: 20 * time.Second}
+		s.replicas = append(s.replicas, replica{redlatchtest.New(t, opts, s.nodes...), mux})
+	}
+	s.outsider = redlatchtest.New(t, nil, s.nodes...)
+	t.Cleanup(func() {
+		stop()
+		s.running.Wait()
+	})
+
+	for i, r := range s.replicas {
+		s.startElection(r.locks)
+		s.startWorkers(r.locks)
+		s.startOrders(r.locks, 1000*(i+1))
+	}
+	return s
+}
+
+func (s *service) startElection(locks *redlatch.Provider) {
+	s.running.Go(func() {
+		err := election.Run(s.ctx, locks.Mutex("leader"), func(ctx context.Context) error {
+			<-ctx.Done()
+			return nil
+		})
+		if err != nil {
+			s.t.Error(err)
+		}
+	})
+}
+
+func (s *service) startWorkers(locks *redlatch.Provider) {
+	pool, err := locks.Semaphore("pool", 2)
+	if err != nil {
+		s.t.Fatal(err)
+	}
+	for range 2 {
+		s.every(5*time.Second, func() {
+			redlatch.Do(s.ctx, pool.Locker(), func(ctx context.Context) error {
+				sleep(ctx, jobTime)
+				for ctx.Err() == nil && s.workersHang.Load() {
+					sleep(ctx, time.Second)
+				}
+				return nil
+			})
+		})
+	}
+}
+
+func (s *service) startOrders(locks *redlatch.Provider, order int) {
+	s.every(15*time.Second, func() {
+		order++
+		s.hold(locks.Mutex(fmt.Sprint("order/", order)), orderTime)
+	})
+}
+
+// every calls f until the service stops, with a pause after each call.
+func (s *service) every(pause time.Duration, f func()) {
+	s.running.Go(func() {
+		for f(); sleep(s.ctx, pause); {
+			f()
+		}
+	})
+}
+
+// hold holds lock for d. Like a real service, it carries on if that fails.
+func (s *service) hold(lock redlatch.Locker, d time.Duration) {
+	redlatch.Do(s.ctx, lock, func(ctx context.Context) error {
+		sleep(ctx, d)
+		return nil
+	})
+}
+
+// startHolding calls hold in the background, and returns once the call has arrived at the nodes.
+func (s *service) startHolding(lock redlatch.Locker, d time.Duration) {
+	s.running.Go(func() { s.hold(lock, d) })
+	time.Sleep(10 * time.Millisecond)
+}
+
+// failNodes makes the given nodes refuse connections for d.
+func (s *service) failNodes(d time.Duration, indexes ...int) {
+	for _, i := range indexes {
+		s.nodes[i].Fail(nil)
+		time.AfterFunc(d, s.nodes[i].Recover)
+	}
+}
+
+func (s *service) mutex(replica int, name string) *redlatch.Mutex {
+	return s.replicas[replica].locks.Mutex(name)
+}
+
+func sleep(ctx context.Context, d time.Duration) bool {
+	select {
+	case <-time.After(d):
+		return true
+	case <-ctx.Done():
+		return false
+	}
+}
