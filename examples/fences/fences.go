@@ -1,10 +1,13 @@
-// Package fences has writes that refuse a late holder: after its process was suspended, say, it has lost its lock, and
-// does not know that yet. A lock cannot stop such a write, but what is written to can. Each function is for a program
-// to copy, and takes the fencing token of the writer's lease ([redlatch.Lease].Token), which is higher than all
-// before it. What is deleted has to keep its token: a late write would bring it back.
+// Package fences shows how a database rejects the write of a holder that has lost its lock without noticing, for
+// example because its process was paused. No lock can prevent such a write, but the resource can.
+//
+// Each function takes the fencing token of the writer's lease, stores the highest token that it has seen, and
+// checks whether its statement took effect. They are meant to be copied and adapted.
+//
+// Never delete a stored token. A delayed write would find nothing to compare with, and bring the data back.
 package fences
 
 import "errors"
 
-// ErrLate says that somebody has written who had the lock later. Nothing was changed.
-var ErrLate = errors.New("fences: a later holder of the lock has written already")
+// ErrStaleToken means that a later holder of the lock has already written, so nothing was changed.
+var ErrStaleToken = errors.New("stale fencing token")

@@ -5,21 +5,27 @@ import (
 	"database/sql"
 )
 
-// FenceMySQL is the first of a transaction that writes whatever it likes, under the lock of that name, to MySQL or
-// MariaDB. It keeps others from doing so until the transaction has ended.
-func FenceMySQL(ctx context.Context, tx *sql.Tx, lock string, token int64) error {
-	// The second statement sees the greater token, which is the writer's own unless it is late.
-	if _, err := tx.ExecContext(ctx, `
-		INSERT INTO fences (name, token) VALUES (?, ?)
-		ON DUPLICATE KEY UPDATE token = GREATEST(token, VALUES(token))`, lock, token); err != nil {
+// FenceMySQL is [FencePostgres] for MySQL and MariaDB.
+//
+//	CREATE TABLE fences (name varchar(200) PRIMARY KEY, token bigint NOT NULL, uses bigint NOT NULL)
+func FenceMySQL(ctx context.Context, tx *sql.Tx, lockName string, token int64) error {
+	_, err := tx.ExecContext(ctx,
+		`INSERT INTO fences (name, token, uses) VALUES (?, 0, 0) ON DUPLICATE KEY UPDATE name = name`, lockName)
+	if err != nil {
 		return err
 	}
-	var last int64
-	if err := tx.QueryRowContext(ctx, `SELECT token FROM fences WHERE name = ? FOR UPDATE`, lock).Scan(&last); err != nil {
+
+	// By default, MySQL counts a row as affected only if it changes. Without the counter, a second
+	// transaction under the same lease would look stale.
+	result, err := tx.ExecContext(ctx,
+		`UPDATE fences SET token = ?, uses = uses + 1 WHERE name = ? AND token <= ?`, token, lockName, token)
+	if err != nil {
 		return err
 	}
-	if last > token {
-		return ErrLate
+
+	affected, err := result.RowsAffected()
+	if err == nil && affected == 0 {
+		return ErrStaleToken
 	}
-	return nil
+	return err
 }
