@@ -1,0 +1,110 @@
+package guide
+
+import (
+	"os"
+	"path/filepath"
+	"reflect"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/redlatch/redlatch"
+)
+
+const repoRoot = "../.."
+
+func readFile(t *testing.T, elems ...string) string {
+	t.Helper()
+	content, err := os.ReadFile(filepath.Join(elems...))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return string(content)
+}
+
+// glob returns the files of the repository that match pattern.
+func glob(t *testing.T, pattern string) []string {
+	paths, err := filepath.Glob(filepath.Join(repoRoot, pattern))
+	if len(paths) == 0 {
+		t.Fatalf("no file matches %s (error: %v)", pattern, err)
+	}
+	return paths
+}
+
+// readPackage returns all the Go code in a directory of the repository.
+func readPackage(t *testing.T, dir string) (source string) {
+	for _, path := range glob(t, dir+"/*.go") {
+		source += readFile(t, path)
+	}
+	return source
+}
+
+// goBlocks returns the blocks of Go code in a document.
+func goBlocks(t *testing.T, document string) (blocks []string) {
+	t.Helper()
+	fenced := regexp.MustCompile("(?s)```go\n(.*?)```")
+	for _, match := range fenced.FindAllStringSubmatch(readFile(t, repoRoot, document), -1) {
+		blocks = append(blocks, match[1])
+	}
+	if len(blocks) == 0 {
+		t.Fatalf("%s has no Go code", document)
+	}
+	return blocks
+}
+
+func TestDocumentsShowCodeThatTestsRun(t *testing.T) {
+	packages := map[string]string{
+		"docs/guide.md":             "examples/guide",
+		"docs/testing-your-code.md": "examples/guide",
+		"docs/migrate.md":           "examples/migrate",
+		"docs/monitoring.md":        "examples/monitoring",
+	}
+	for document, dir := range packages {
+		source := readPackage(t, dir)
+		for _, block := range goBlocks(t, document) {
+			if !strings.Contains(source, block) {
+				t.Errorf("%s shows code that is not in %s:\n%s", document, dir, block)
+			}
+		}
+	}
+}
+
+func TestGuideListsEveryOption(t *testing.T) {
+	guide := readFile(t, repoRoot, "docs/guide.md")
+	for _, options := range []any{redlatch.Options{}, redlatch.LockOptions{}} {
+		for _, field := range reflect.VisibleFields(reflect.TypeOf(options)) {
+			if !regexp.MustCompile("(?m)^\\|[^|]*`" + field.Name + "`").MatchString(guide) {
+				t.Errorf("docs/guide.md has no row for %T.%s", options, field.Name)
+			}
+		}
+	}
+}
+
+func TestLinksHaveTargets(t *testing.T) {
+	relativeLink := regexp.MustCompile(`\]\(([^)#:]*)(?:#([^)]*))?\)`)
+	for _, document := range append(glob(t, "*.md"), glob(t, "docs/*.md")...) {
+		for _, match := range relativeLink.FindAllStringSubmatch(readFile(t, document), -1) {
+			target, anchor := document, match[2]
+			if match[1] != "" {
+				target = filepath.Join(filepath.Dir(document), match[1])
+			}
+
+			if _, err := os.Stat(target); err != nil {
+				t.Errorf("%s: %v", document, err)
+			} else if anchor != "" && !slices.Contains(anchors(readFile(t, target)), anchor) {
+				t.Errorf("%s: %s has no heading #%s", document, target, anchor)
+			}
+		}
+	}
+}
+
+// anchors returns the anchors that GitHub generates for a document's headings.
+func anchors(document string) (all []string) {
+	punctuation := regexp.MustCompile(`[^\w -]`)
+	for _, match := range regexp.MustCompile(`(?m)^#+ (.*)$`).FindAllStringSubmatch(document, -1) {
+		words := punctuation.ReplaceAllString(strings.ToLower(match[1]), "")
+		all = append(all, strings.ReplaceAll(words, " ", "-"))
+	}
+	return all
+}

@@ -1,0 +1,158 @@
+// Package guide has the code that docs/guide.md shows. Its tests run that code, and check that the documents
+// show nothing else.
+package guide
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/redlatch/redlatch"
+	"github.com/redlatch/redlatch/adapters/goredis"
+	"github.com/redlatch/redlatch/admin"
+	"github.com/redlatch/redlatch/election"
+	"github.com/redlatch/redlatch/observe"
+	"github.com/redlatch/redlatch/owned"
+)
+
+// Work stands for the application's code. It must stop when its context ends.
+type Work = func(ctx context.Context) error
+
+func newProvider(clients ...*redis.Client) (*redlatch.Provider, error) {
+	var nodes []redlatch.Scripter
+	for _, client := range clients {
+		nodes = append(nodes, goredis.New(client))
+	}
+	return redlatch.New(&redlatch.Options{KeyPrefix: "shop:", Observer: observe.Log(nil)}, nodes...)
+}
+
+func processOrder(ctx context.Context, locks *redlatch.Provider, id string, charge Work) error {
+	mutex := redlatch.Within(locks.Mutex("order/"+id), 2*time.Second)
+	err := redlatch.Do(ctx, mutex, charge)
+
+	switch {
+	case errors.Is(err, redlatch.ErrNotRun):
+		return fmt.Errorf("not charged, so it is safe to retry: %w", err)
+	case errors.Is(err, redlatch.ErrLost):
+		return fmt.Errorf("possibly charged, so check before retrying: %w", err)
+	default:
+		return err // nil, or the error of charge
+	}
+}
+
+func compactIfIdle(ctx context.Context, locks *redlatch.Provider, compact Work) error {
+	lease, err := locks.Mutex("compaction").TryLock(ctx)
+	if errors.Is(err, redlatch.ErrNotAcquired) {
+		return nil // another process is already doing it
+	}
+	if err != nil {
+		return err
+	}
+	return lease.Run(ctx, compact) // releases the lease afterwards
+}
+
+func publish(ctx context.Context, locks *redlatch.Provider, save func(context.Context, int64) error) error {
+	return redlatch.Do(ctx, locks.Mutex("report"), func(ctx context.Context) error {
+		lease, _ := redlatch.FromContext(ctx)
+		return save(ctx, lease.Token())
+	})
+}
+
+func refreshSession(ctx context.Context, session *redlatch.Mutex, refresh Work) error {
+	mutex, err := session.With(redlatch.LockOptions{TTL: 2 * time.Second})
+	if err != nil {
+		return err
+	}
+	return redlatch.Do(ctx, mutex, func(ctx context.Context) error { // obtain, and later release
+		lease, _ := redlatch.FromContext(ctx)
+		if err := lease.Extend(ctx, 10*time.Second); err != nil { // refresh with another TTL
+			return err
+		}
+		return refresh(ctx)
+	})
+}
+
+func isLocked(ctx context.Context, session *redlatch.Mutex) (bool, error) {
+	state, err := admin.Inspect(ctx, session) // peek
+	return err == nil && state.Held, err
+}
+
+func readThenUpdate(ctx context.Context, locks *redlatch.Provider, read, update Work) error {
+	catalog := locks.RWMutex("catalog")
+	if err := redlatch.Do(ctx, catalog.RLocker(), read); err != nil { // shared with other readers
+		return err
+	}
+	return redlatch.Do(ctx, catalog, update) // exclusive
+}
+
+func printJob(ctx context.Context, locks *redlatch.Provider, printOn func(context.Context, int) error) error {
+	printers, err := locks.Semaphore("printers", 3)
+	if err != nil {
+		return err
+	}
+	return redlatch.Do(ctx, printers.Locker(), func(ctx context.Context) error {
+		permit, _ := redlatch.FromContext(ctx)
+		return printOn(ctx, permit.Slot()) // 0, 1 or 2, and different for each holder
+	})
+}
+
+func transcode(ctx context.Context, memory *redlatch.Semaphore, gigabytes int, work Work) error {
+	permits, err := memory.AcquireN(ctx, gigabytes)
+	if err != nil {
+		return err
+	}
+	return permits.Run(ctx, work)
+}
+
+func transfer(ctx context.Context, locks *redlatch.Provider, from, to string, move Work) error {
+	both, err := redlatch.LockAll(ctx, locks.Mutex("account/"+from), locks.Mutex("account/"+to))
+	if err != nil {
+		return err
+	}
+	return both.Run(ctx, move)
+}
+
+func beginDeployment(ctx context.Context, locks *redlatch.Provider, pipeline, commit string) error {
+	_, err := owned.New(locks.Client(), "deploy/prod").Acquire(ctx, pipeline, time.Hour, []byte(commit))
+
+	var held *owned.HeldError
+	switch {
+	case !errors.As(err, &held):
+		return err
+	case held.SameOwner:
+		return nil // this step is being retried
+	default:
+		return fmt.Errorf("%s is deploying %s", held.Holder.Owner, held.Holder.Data)
+	}
+}
+
+func endDeployment(ctx context.Context, locks *redlatch.Provider, pipeline string) error {
+	return owned.New(locks.Client(), "deploy/prod").Release(ctx, pipeline)
+}
+
+func runScheduler(ctx context.Context, locks *redlatch.Provider, schedule Work) error {
+	return election.Run(ctx, locks.Mutex("scheduler"), schedule)
+}
+
+// sendDigest may be called at any time by any replica. It sends at most one digest an hour.
+func sendDigest(ctx context.Context, locks *redlatch.Provider, send Work) error {
+	lease, err := redlatch.HoldAtLeast(locks.Mutex("digest"), time.Hour).TryLock(ctx)
+	if errors.Is(err, redlatch.ErrNotAcquired) {
+		return nil // it is being sent, or was sent less than an hour ago
+	}
+	if err != nil {
+		return err
+	}
+	return lease.Run(ctx, send)
+}
+
+func shutDown(locks *redlatch.Provider) error {
+	ctx, cancel := context.WithTimeout(context.Background(), 20*time.Second)
+	defer cancel()
+
+	err := locks.Shutdown(ctx)             // waits for the holders to finish
+	return errors.Join(err, locks.Close()) // interrupts any that have not
+}

@@ -1,0 +1,233 @@
+package guide
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/redlatch/redlatch"
+	"github.com/redlatch/redlatch/redlatchtest"
+)
+
+// withTwoProcesses runs test in virtual time, with two providers on one node.
+func withTwoProcesses(t *testing.T, test func(t *testing.T, a, b *redlatch.Provider, node *redlatchtest.Node)) {
+	synctest.Test(t, func(t *testing.T) {
+		node := &redlatchtest.Node{}
+		test(t, redlatchtest.New(t, nil, node), redlatchtest.New(t, nil, node), node)
+	})
+}
+
+func check(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Error(err)
+	}
+}
+
+func wantMessage(t *testing.T, err error, text string) {
+	t.Helper()
+	if err == nil || !strings.Contains(err.Error(), text) {
+		t.Errorf("got %v, want an error with %q", err, text)
+	}
+}
+
+func succeed(context.Context) error { return nil }
+
+// workFor returns work that takes d unless it is interrupted.
+func workFor(d time.Duration) Work {
+	return func(ctx context.Context) error {
+		select {
+		case <-time.After(d):
+			return nil
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		}
+	}
+}
+
+// timeConcurrently runs the calls at once, and returns how many seconds they took together.
+func timeConcurrently(t *testing.T, calls ...func() error) int {
+	start := time.Now()
+	var wg sync.WaitGroup
+	for _, call := range calls {
+		wg.Go(func() { check(t, call()) })
+	}
+	wg.Wait()
+	return int(time.Since(start).Round(time.Second).Seconds())
+}
+
+func TestProcessOrderSaysWhetherToRetry(t *testing.T) {
+	withTwoProcesses(t, func(t *testing.T, a, b *redlatch.Provider, node *redlatchtest.Node) {
+		check(t, processOrder(t.Context(), a, "7", func(context.Context) error {
+			wantMessage(t, processOrder(t.Context(), b, "7", succeed), "safe to retry")
+			return nil
+		}))
+
+		err := processOrder(t.Context(), a, "7", func(context.Context) error {
+			node.Restart()
+			return nil
+		})
+		wantMessage(t, err, "possibly charged")
+	})
+}
+
+func TestCompactionIsSkippedWhileAnotherRuns(t *testing.T) {
+	withTwoProcesses(t, func(t *testing.T, a, b *redlatch.Provider, _ *redlatchtest.Node) {
+		runs := 0
+		check(t, compactIfIdle(t.Context(), a, func(context.Context) error {
+			runs++
+			return compactIfIdle(t.Context(), b, func(context.Context) error { runs++; return nil })
+		}))
+		if runs != 1 {
+			t.Errorf("the compaction ran %d times, want 1", runs)
+		}
+	})
+}
+
+func TestPublishPassesRisingTokens(t *testing.T) {
+	withTwoProcesses(t, func(t *testing.T, a, b *redlatch.Provider, _ *redlatchtest.Node) {
+		var highest int64
+		for _, locks := range []*redlatch.Provider{a, b, a} {
+			check(t, publish(t.Context(), locks, func(_ context.Context, token int64) error {
+				if token <= highest {
+					t.Errorf("token %d followed %d", token, highest)
+				}
+				highest = token
+				return nil
+			}))
+		}
+	})
+}
+
+func TestSessionLockLastsForItsSecondTTL(t *testing.T) {
+	withTwoProcesses(t, func(t *testing.T, a, b *redlatch.Provider, _ *redlatchtest.Node) {
+		wantLocked := func(when string, want bool) {
+			if got, err := isLocked(t.Context(), b.Mutex("session/7")); got != want || err != nil {
+				t.Errorf("%s: isLocked = %v, %v; want %v", when, got, err, want)
+			}
+		}
+
+		check(t, refreshSession(t.Context(), a.Mutex("session/7"), func(context.Context) error {
+			time.Sleep(9 * time.Second)
+			wantLocked("after 9 s", true)
+			return nil
+		}))
+		wantLocked("after the release", false)
+
+		err := refreshSession(t.Context(), a.Mutex("session/7"), func(context.Context) error {
+			time.Sleep(11 * time.Second)
+			wantLocked("after 11 s", false)
+			return nil
+		})
+		if !errors.Is(err, redlatch.ErrExpired) {
+			t.Errorf("got %v after the TTL ran out, want ErrExpired", err)
+		}
+	})
+}
+
+func TestReadsOverlapButUpdatesDoNot(t *testing.T) {
+	withTwoProcesses(t, func(t *testing.T, a, b *redlatch.Provider, _ *redlatchtest.Node) {
+		read, update := workFor(time.Second), workFor(10*time.Second)
+		seconds := timeConcurrently(t,
+			func() error { return readThenUpdate(t.Context(), a, read, update) },
+			func() error { return readThenUpdate(t.Context(), b, read, update) })
+		if seconds != 21 {
+			t.Errorf("took %d s, want 21", seconds)
+		}
+	})
+}
+
+func TestConcurrentPrintJobsGetDifferentPrinters(t *testing.T) {
+	withTwoProcesses(t, func(t *testing.T, a, _ *redlatch.Provider, _ *redlatchtest.Node) {
+		var printers [3]sync.Mutex
+		job := func() error {
+			return printJob(t.Context(), a, func(_ context.Context, printer int) error {
+				if !printers[printer].TryLock() {
+					return errors.New("the printer is busy")
+				}
+				defer printers[printer].Unlock()
+				time.Sleep(time.Second)
+				return nil
+			})
+		}
+		if seconds := timeConcurrently(t, slices.Repeat([]func() error{job}, 6)...); seconds != 2 {
+			t.Errorf("took %d s, want 2", seconds)
+		}
+	})
+}
+
+func TestTranscodingsOverlapOnlyIfTheyFit(t *testing.T) {
+	withTwoProcesses(t, func(t *testing.T, a, _ *redlatch.Provider, _ *redlatchtest.Node) {
+		memory, err := a.Semaphore("memory", 16)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for gigabytes, want := range map[int]int{8: 1, 9: 2} {
+			job := func() error { return transcode(t.Context(), memory, gigabytes, workFor(time.Second)) }
+			if seconds := timeConcurrently(t, job, job); seconds != want {
+				t.Errorf("two jobs of %d GB took %d s, want %d", gigabytes, seconds, want)
+			}
+		}
+	})
+}
+
+func TestOppositeTransfersTakeTurns(t *testing.T) {
+	withTwoProcesses(t, func(t *testing.T, a, b *redlatch.Provider, _ *redlatchtest.Node) {
+		seconds := timeConcurrently(t,
+			func() error { return transfer(t.Context(), a, "ada", "grace", workFor(time.Second)) },
+			func() error { return transfer(t.Context(), b, "grace", "ada", workFor(time.Second)) })
+		if seconds != 2 {
+			t.Errorf("took %d s, want 2", seconds)
+		}
+	})
+}
+
+func TestDeploymentOutlivesTheProcessThatBeganIt(t *testing.T) {
+	withTwoProcesses(t, func(t *testing.T, a, b *redlatch.Provider, _ *redlatchtest.Node) {
+		check(t, beginDeployment(t.Context(), a, "pipeline-1", "f00d"))
+		check(t, a.Close())
+
+		check(t, beginDeployment(t.Context(), b, "pipeline-1", "f00d"))
+		wantMessage(t, beginDeployment(t.Context(), b, "pipeline-2", "beef"), "pipeline-1 is deploying f00d")
+		check(t, endDeployment(t.Context(), b, "pipeline-1"))
+		check(t, beginDeployment(t.Context(), b, "pipeline-2", "beef"))
+	})
+}
+
+func TestStandbySchedulerTakesOver(t *testing.T) {
+	withTwoProcesses(t, func(t *testing.T, a, b *redlatch.Provider, _ *redlatchtest.Node) {
+		candidate := func(locks *redlatch.Provider) func() error {
+			ctx, stop := context.WithCancel(t.Context())
+			return func() error {
+				return runScheduler(ctx, locks, func(context.Context) error {
+					time.Sleep(time.Minute)
+					stop()
+					return nil
+				})
+			}
+		}
+		if seconds := timeConcurrently(t, candidate(a), candidate(b)); seconds != 120 {
+			t.Errorf("took %d s, want two terms of 60", seconds)
+		}
+	})
+}
+
+func TestShutDownWaitsForWorkButNotForever(t *testing.T) {
+	withTwoProcesses(t, func(t *testing.T, a, _ *redlatch.Provider, _ *redlatchtest.Node) {
+		short, long := make(chan error, 1), make(chan error, 1)
+		go func() { short <- processOrder(t.Context(), a, "1", workFor(10*time.Second)) }()
+		go func() { long <- processOrder(t.Context(), a, "2", workFor(time.Hour)) }()
+		time.Sleep(time.Second)
+
+		wantMessage(t, shutDown(a), "still in use")
+		check(t, <-short)
+		if err := <-long; !errors.Is(err, redlatch.ErrClosed) {
+			t.Errorf("the long job returned %v, want ErrClosed", err)
+		}
+	})
+}

@@ -1,0 +1,74 @@
+package guide
+
+// docs/testing-your-code.md shows these tests.
+
+import (
+	"context"
+	"errors"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/redlatch/redlatch"
+	"github.com/redlatch/redlatch/conformance/redistest"
+	"github.com/redlatch/redlatch/redlatchtest"
+)
+
+func TestDigestIsSentOnceAnHour(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		locks := redlatchtest.New(t, nil)
+		sent := 0
+		send := func(context.Context) error { sent++; return nil }
+
+		for range 150 {
+			if err := sendDigest(t.Context(), locks, send); err != nil {
+				t.Fatal(err)
+			}
+			time.Sleep(time.Minute)
+		}
+		if sent != 3 {
+			t.Errorf("sent %d digests in 150 minutes, want 3", sent)
+		}
+	})
+}
+
+func TestCompactionStopsWhenRedisFails(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		node := &redlatchtest.Node{}
+		locks := redlatchtest.New(t, nil, node)
+
+		err := compactIfIdle(t.Context(), locks, func(ctx context.Context) error {
+			node.Fail(nil)
+			<-ctx.Done() // after 30 s of virtual time
+			return ctx.Err()
+		})
+		if !errors.Is(err, redlatch.ErrLost) {
+			t.Errorf("got %v, want ErrLost", err)
+		}
+	})
+}
+
+func TestLocksWorkWhileOneOfThreeServersHangs(t *testing.T) {
+	servers := redistest.Start(t, 3, nil)
+	redistest.NeedFaults(t, servers)
+
+	var clients []*redis.Client
+	for _, server := range servers {
+		client := redis.NewClient(&redis.Options{Addr: server.Addr()})
+		defer client.Close()
+		clients = append(clients, client)
+	}
+	locks, err := newProvider(clients...)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer locks.Close()
+
+	redistest.Do(t, servers[0].Pause)
+	defer redistest.Do(t, servers[0].Resume)
+	if err := locks.Ping(t.Context()); err != nil {
+		t.Error(err)
+	}
+}

@@ -1,0 +1,150 @@
+package migrate
+
+import (
+	"context"
+	"errors"
+	"go/ast"
+	"go/parser"
+	"go/token"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/bsm/redislock"
+	"github.com/go-redsync/redsync/v4"
+	redsyncv9 "github.com/go-redsync/redsync/v4/redis/goredis/v9"
+	"github.com/redis/go-redis/v9"
+
+	"github.com/redlatch/redlatch"
+	"github.com/redlatch/redlatch/adapters/goredis"
+	"github.com/redlatch/redlatch/conformance/redistest"
+	"github.com/redlatch/redlatch/redlatchtest"
+)
+
+func newProvider(t *testing.T, nodes ...redlatch.Scripter) *redlatch.Provider {
+	locks, err := redlatch.New(nil, nodes...)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { locks.Close() })
+	return locks
+}
+
+func TestOnlyAFixedTTLFreesAnUnreleasedLock(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		locks := newProvider(t, &redlatchtest.Node{})
+		for _, lock := range []func(context.Context, *redlatch.Provider) error{lockForAMinute, leakLease} {
+			if err := lock(t.Context(), locks); err != nil {
+				t.Fatal(err)
+			}
+			time.Sleep(59 * time.Second)
+			if err := lock(t.Context(), locks); !errors.Is(err, redlatch.ErrNotAcquired) {
+				t.Fatalf("got %v within the minute, want ErrNotAcquired", err)
+			}
+			time.Sleep(2 * time.Second)
+		}
+
+		time.Sleep(time.Hour)
+		if err := lockForAMinute(t.Context(), locks); !errors.Is(err, redlatch.ErrNotAcquired) {
+			t.Errorf("got %v an hour after the leak, want ErrNotAcquired", err)
+		}
+	})
+}
+
+func TestOldAndNewCodeExcludeEachOther(t *testing.T) {
+	client := redis.NewClient(&redis.Options{Addr: redistest.Start(t, 1, nil)[0].Addr()})
+	t.Cleanup(func() { client.Close() })
+	locks, rs := newProvider(t, goredis.New(client)), redsync.New(redsyncv9.NewPool(client))
+	locker := redislock.New(client)
+
+	versions := map[string]func(context.Context, Work) error{
+		"withRedsync":    func(ctx context.Context, w Work) error { return withRedsync(ctx, rs, w) },
+		"afterRedsync":   func(ctx context.Context, w Work) error { return afterRedsync(ctx, locks, w) },
+		"withRedislock":  func(ctx context.Context, w Work) error { return withRedislock(ctx, locker, w) },
+		"afterRedislock": func(ctx context.Context, w Work) error { return afterRedislock(ctx, locks, w) },
+	}
+	for holder, hold := range versions {
+		// A rival that timed out may have left a request or a queue entry behind.
+		err := redlatch.Do(t.Context(), locks.Mutex("report"), func(context.Context) error { return nil })
+		if err != nil {
+			t.Fatal(err)
+		}
+
+		ran := false
+		err = hold(t.Context(), func(context.Context) error {
+			ran = true
+			for rival, try := range versions {
+				ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
+				try(ctx, func(context.Context) error {
+					t.Errorf("%s got the lock while %s held it", rival, holder)
+					return nil
+				})
+				cancel()
+			}
+			return nil
+		})
+		if err != nil || !ran {
+			t.Errorf("%s: got %v, and the work ran: %v", holder, err, ran)
+		}
+	}
+}
+
+func TestGuideMapsEveryExportedName(t *testing.T) {
+	guide, err := os.ReadFile("../../docs/migrate.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	modules := map[string]string{"redsync": "github.com/go-redsync/redsync/v4", "redislock": "github.com/bsm/redislock"}
+	for library, module := range modules {
+		_, section, _ := strings.Cut(string(guide), "\n## From "+library+"\n")
+		section, _, _ = strings.Cut(section, "\n## ")
+
+		for _, name := range exportedNames(t, module) {
+			if !regexp.MustCompile(`(?m)^\|[^|]*\b` + name + `\b`).MatchString(section) {
+				t.Errorf("docs/migrate.md has no row for %s.%s", library, name)
+			}
+		}
+	}
+}
+
+// exportedNames returns the functions, methods, types and variables of a module's root package.
+func exportedNames(t *testing.T, module string) (names []string) {
+	dir, err := exec.Command("go", "list", "-m", "-f", "{{.Dir}}", module).Output()
+	if err != nil {
+		t.Fatal(err)
+	}
+	paths, _ := filepath.Glob(filepath.Join(strings.TrimSpace(string(dir)), "*.go"))
+
+	for _, path := range paths {
+		file, err := parser.ParseFile(token.NewFileSet(), path, nil, 0)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if strings.HasSuffix(path, "_test.go") || !ast.FileExports(file) {
+			continue
+		}
+		ast.Inspect(file, func(node ast.Node) bool {
+			switch node := node.(type) {
+			case *ast.FuncDecl:
+				names = append(names, node.Name.Name)
+				return false
+			case *ast.TypeSpec:
+				names = append(names, node.Name.Name)
+			case *ast.ValueSpec:
+				names = append(names, node.Names[0].Name)
+			}
+			return true
+		})
+	}
+	if len(names) == 0 {
+		t.Fatalf("%s exports nothing", module)
+	}
+	return slices.DeleteFunc(names, func(name string) bool { return name == "Error" || name == "Unwrap" })
+}
