@@ -1,70 +1,51 @@
-# `make` lists the targets. Longer steps are scripts.
-.DEFAULT_GOAL := help
+# Run "make" for a list of targets. scripts/test.sh defines the suites that the test targets run.
+
+# Each module must work by itself, as it does for users. go.work is for editors.
 export GOWORK := off
 
-.PHONY: help
-help: ## this list
-	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-12s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
+.PHONY: help demo check test test-all test-oldest-go lint sim chaos spec mutants bench images packages release
 
-.PHONY: demo
-demo: ## the tour on embedded Redis: ten seconds, needs nothing but Go
-	@cd examples && go run ./tour
+help:
+	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "make %-16s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
 
-.PHONY: check
-check: ## within a minute: gofmt, go vet, the root module, the locks in virtual time; needs nothing but Go
-	@scripts/check.sh
+demo: ## Watch locks at work on embedded servers (10 s; needs only Go)
+	@go run -C examples ./tour
 
-.PHONY: test
-test: check ## within five: check, each client on one server, the command, a crowd; containers, redis-server or miniredis
-	@scripts/test.sh -short
+check: ## Run gofmt, go vet and the tests that need no server (under 1 min; needs only Go)
+	@scripts/test.sh style unit
 
-.PHONY: test-all
-test-all: lint test test-rest sim spec ## everything, as CI does: half an hour on two processors
+test: ## Also test the adapters, the command and the integrations (under 4 min; uses Docker or redis-server if present)
+	@scripts/test.sh style unit adapters command integrations
 
-.PHONY: test-rest
-test-rest: ## what test leaves out: all images and configurations, chaos, deployments, releases
-	@scripts/test.sh -rest
+test-all: ## Run every test, on every server and client version (about 20 min; .ci/run lists what it needs)
+	@scripts/test.sh race adapters-in-depth server-versions command integrations examples system tools
 
-.PHONY: lint
-lint: ## gofmt, go build, go vet, staticcheck, go mod tidy and dependencies of every module, names and English of the documents
+test-oldest-go: ## Test the modules that support the oldest Go; GOROOT_OLDEST is its folder (default: the current Go)
+	@scripts/test.sh oldest-go
+
+lint: ## Run golangci-lint and luacheck, and check go.mod files and generated code
 	@scripts/lint.sh
 
-.PHONY: images
-images: ## build the container images of the tests that are missing: Redis 7.0, 8.0, Valkey 8.1
-	@cd conformance/redistest && go run ./cmd/redistest -images
+sim: ## Simulate random faults for HOURS=10 of virtual time, starting at SEED=1
+	go test -C tests/sim -timeout 0 -v -run '^TestSimulation$$' -hours $(or $(HOURS),10) -seed $(or $(SEED),1)
 
-.PHONY: sim
-sim: ## simulate clusters in virtual time for FOR=1m, from SEED=1 on, without -race
-	@scripts/sim.sh $(or $(FOR),1m) $(or $(SEED),1)
+chaos: ## Inject faults into real servers and processes for FOR=2m per deployment; ONLY=sentinel picks one
+	go test -C tests/chaos -timeout 0 -v -run 'TestChaos/$(ONLY)' -for $(or $(FOR),2m) $(if $(SEED),-seed $(SEED))
 
-.PHONY: spec
-spec: ## check the models of the protocol, and find what breaks them; needs spin
-	@scripts/spec.sh $(MODELS)
+spec: ## Check the Spin models of the protocol (needs spin); ONLY=mutex picks one
+	@scripts/spec.sh $(ONLY)
 
-.PHONY: chaos
-chaos: ## break containers under load at random for FOR=10m; a checker judges
-	@cd tests && go run ./chaos/cmd/chaos -for $(or $(FOR),10m) $(if $(SEED),-seed $(SEED))
+mutants: ## Plant bugs in the library one at a time, and check that the tests catch each
+	go run -C tests ./mutants
 
-.PHONY: mutants
-mutants: ## break one rule of the library after the other, for five minutes; a test must notice each
-	@cd tests && go run ./mutants -write
+bench: ## Regenerate docs/benchmarks.md (10 min; needs redis-server and a quiet machine); ONLY=latency,faults picks sections
+	go run -C tests/bench . -write ../../docs/benchmarks.md $(if $(ONLY),-only $(ONLY))
 
-.PHONY: release
-release: ## try what VERSION=v0.1.0 would tag; with APPLY=1 make the commits and tags, locally
-	@scripts/release.sh $(if $(APPLY),-apply) $(if $(UNCHECKED),-unchecked) $(if $(PACKAGES),-packages=$(PACKAGES)) $(VERSION)
+images: ## Build the server images now, instead of when a test first needs them
+	go run -C conformance/redistest ./cmd/redistest -images
 
-.PHONY: packages
-packages: ## make programs, a Debian package and an image of this commit, in TO=dist
+packages: ## Build the command's archives and Debian packages into TO=dist
 	@scripts/packages.sh $(or $(TO),dist)
 
-.PHONY: bench
-bench: ## lock and unlock beside the bare clients, call by call
-	@cd tests/bench && go test -run '^$$' -bench . -benchtime $(or $(FOR),2s)
-
-.PHONY: instructions
-instructions: ## count what redis-server executes for lock and unlock, under valgrind
-	@cd tests/bench && go run ./cmd/instructions
-
-.PHONY: bench-peers
-bench-peers: ## measure beside other libraries, twelve minutes, and write docs/benchmarks.md and bench/results.md
-	@cd tests/bench && go run ./cmd/peers
+release: lint ## Try out releasing VERSION=v0.1.0; with APPLY=1, create its commits and tags locally
+	@scripts/release.sh $(if $(APPLY),-apply) $(VERSION)

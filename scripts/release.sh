@@ -1,185 +1,149 @@
 #!/usr/bin/env bash
-# Makes a version of all published modules: one commit, and one tag for each of them,
-# locally. Dry by default: everything is made and built in a clone that is thrown away,
-# and this repository, its branch included, is not touched.
+# Releases all the published modules under one version. It never pushes.
 #
-#   scripts/release.sh [-apply] [-unchecked] [-packages=DIR] VERSION    # v0.1.0
+#   scripts/release.sh v0.1.0           # a trial, in a temporary clone
+#   scripts/release.sh -apply v0.1.0    # also adds the commits and tags to this repository
 #
-# -apply brings the commits onto the checked-out branch and makes the tags. Nothing is
-# pushed; the last lines say what a person has to push.
-# -unchecked leaves out make lint and go vet, for who has just run them.
-# -packages=DIR makes what scripts/packages.sh does, of the tagged commit, for the release's page.
-#
-# Two commits. In the first, the tagged one, each nested module requires the project's
-# modules at VERSION, those that are published have no replace, and their go.sum files have
-# the sums of VERSION. The second brings back the go.mod and go.sum files from before, so that
-# development keeps replace. Both are on the branch, in line: so git describe finds the
-# tag, and the go command orders what comes after it behind it.
-#
-# The sums of modules that nobody can download yet: a module cache of its own takes the
-# project's modules from the clone, by the go command itself, so that each sum is what users
-# will get. It is thrown away, since a trial's v0.1.0 must not be taken for the real one
-# later. All other modules come from the ordinary cache, else from GOPROXY.
-set -euo pipefail
-cd "$(dirname "$0")/.."
-export GOWORK=off
-path=github.com/redlatch/redlatch
-mapfile -t published <scripts/published.txt # folders
+# During development, the modules find each other through replace directives, which would break
+# "go get" and "go install". A release therefore has two commits. In the first, which is tagged, the
+# modules require each other at the new version. The second restores the go.mod and go.sum files.
+source "$(dirname "$0")/lib.sh"
 
-die() {
-	printf 'release: %s\n' "$*" >&2
-	exit 1
+apply=false
+if [ "${1-}" = -apply ]; then
+	apply=true
+	shift
+fi
+version=${1-}
+
+# tag_of FOLDER prints the new tag of the module in that folder.
+tag_of() {
+	if [ "$1" = . ]; then echo "$version"; else echo "$1/$version"; fi
 }
 
-apply= unchecked= packages= version=
-for arg; do
-	case $arg in
-	-apply) apply=yes ;;
-	-unchecked) unchecked=yes ;;
-	-packages=*) packages=$(realpath -m "${arg#*=}") ;;
-	-*) die "unknown flag $arg" ;;
-	*) version=$arg ;;
-	esac
-done
-
-# tag DIR prints the tag of the module in that folder.
-tag() { [ "$1" = . ] && echo "$version" || echo "$1/$version"; }
-# module DIR prints its path.
-module() { [ "$1" = . ] && echo "$path" || echo "$path/$1"; }
-# requires DIR prints which of the project's modules the one in DIR requires.
-requires() { (cd "$1" && go mod edit -print | awk -v path="$path" '
-	/=>/ { next } { if ($1 == "require") $1 = $2; if (index($1, path) == 1) print $1 }'); }
-
-# 1. What must be so.
-
-number='(0|[1-9][0-9]*)'
-[[ $version =~ ^v[01]\.$number\.$number(-[0-9A-Za-z-]+(\.[0-9A-Za-z-]+)*)?$ ]] ||
-	die "VERSION is \"$version\", semantic like v0.1.0 wanted, below v2, which would need other module paths"
-[ -z "$(git status --porcelain)" ] || die "the tree is not clean: $(git status --porcelain | head -n 3 | paste -sd';')"
-branch=$(git symbolic-ref -q --short HEAD) || die "no branch is checked out"
-for dir in "${published[@]}"; do
-	! git rev-parse -q --verify "refs/tags/$(tag "$dir")" >/dev/null || die "the tag $(tag "$dir") exists"
-done
-unreleased=$(awk '/^## / { on = /^## \[Unreleased\]/ } on' CHANGELOG.md)
-grep -q '^- ' <<<"$unreleased" || die "CHANGELOG.md has nothing under [Unreleased]"
-if grep -q '^### Incompatible' <<<"$unreleased" && ! [[ $version =~ ^v0\.$number\.0(-|$)|^v1\.0\.0(-|$) ]]; then
-	die "CHANGELOG.md has incompatible changes, which need a new minor version below v1.0.0, and are not for $version"
-fi
-if [ -z "$unchecked" ]; then
-	make lint || die "make lint complains"
-	echo "release: make lint has passed: every module builds, with replace. The whole test run is CI's; look there"
-else
-	echo "release: make lint is left out, as asked"
-fi
-
-# 2. The commits and tags, in a clone.
-
-tmp=$(mktemp -d)
-trap 'rm -rf "$tmp"' EXIT
-ambient=$(go env GOMODCACHE)
-git clone -q --shared --no-tags . "$tmp/clone"
-git var GIT_COMMITTER_IDENT >/dev/null || die "git does not know who makes the commits"
-for key in user.name user.email; do # these may be set for this repository alone
-	! value=$(git config "$key") || git -C "$tmp/clone" config "$key" "$value"
-done
-cd "$tmp/clone"
-before=$(git rev-parse HEAD)
-
-# The project's modules from the clone, not from a proxy and without a checksum database.
-n=${GIT_CONFIG_COUNT:-0}
-export "GIT_CONFIG_KEY_$n=url.file://$tmp/clone.insteadOf" "GIT_CONFIG_VALUE_$n=https://$path" GIT_CONFIG_COUNT=$((n + 1))
-export GOMODCACHE=$tmp/cache GOFLAGS="-modcacherw -trimpath ${GOFLAGS-}"
-GOPROXY=file://$ambient/cache/download,$(go env GOPROXY)
-GONOPROXY=$path,$(go env GONOPROXY)
-GONOSUMDB=$path,$(go env GONOSUMDB)
-export GOPROXY GONOPROXY GONOSUMDB
-
-awk -v heading="## [${version#v}] - $(date -u +%F)" '
-	{ print } /^## \[Unreleased\]/ { printf "\n%s\n", heading }' CHANGELOG.md >"$tmp/changelog"
-cp "$tmp/changelog" CHANGELOG.md
-
-modules=$(find . -name go.mod -exec dirname {} \; | sed 's|^\./||' | sort)
-while read -r dir; do
-	edits=()
-	while read -r required; do
-		[ -n "$required" ] || continue
-		edits+=("-require=$required@$version")
-		[[ " ${published[*]} " != *" $dir "* ]] || edits+=("-dropreplace=$required")
-	done <<<"$(requires "$dir")"
-	[ ${#edits[@]} = 0 ] || (cd "$dir" && go mod edit "${edits[@]}")
-done <<<"$modules"
-
-for dir in "${published[@]}"; do
-	! (cd "$dir" && go mod edit -print) | grep -q '^replace\|^	.* => ' || die "$dir: go.mod still has a replace"
-done
-git commit -q -a -m "Release $version" -m "The tagged commit: no replace in what is published. The next one brings replace back."
-
-# A module is tagged when those that it requires are, and its go.sum has their sums. That
-# leaves the sums of the former as they are: a module's files are not those of another.
-tagged=
-todo=${published[*]}
-while [ -n "$todo" ]; do
-	now= later=
-	for dir in $todo; do
-		if [ -z "$(comm -23 <(requires "$dir" | sort) <(printf '%s\n' $tagged | sort))" ]; then
-			now+=" $dir"
-		else
-			later+=" $dir"
-		fi
+# dependencies FOLDER prints the folders of the project's modules that this module requires.
+dependencies() {
+	local dir
+	for dir in $(published_modules); do
+		if grep -Eq "^(require)?\s+$(module_path "$dir") v" "$1/go.mod"; then echo "$dir"; fi
 	done
-	[ -n "$now" ] || die "these modules require each other, or what is not published:$later"
-	for dir in $now; do
-		cp "$dir/go.mod" "$tmp/go.mod"
-		(cd "$dir" && go mod tidy) 2>"$tmp/log" || die "$dir: go mod tidy: $(cat "$tmp/log")"
-		cmp -s "$dir/go.mod" "$tmp/go.mod" || die "$dir: go mod tidy changes go.mod: $(diff "$tmp/go.mod" "$dir/go.mod")"
-		tagged+=" $(module "$dir")"
+}
+
+# Prints the published modules so that each comes after its dependencies.
+release_order() {
+	local dir dependency
+	for dir in $(published_modules); do
+		for dependency in "$dir" $(dependencies "$dir"); do echo "$dependency $dir"; done
+	done | tsort
+}
+
+check_preconditions() {
+	local number='(0|[1-9][0-9]*)' dir breaking
+	[[ $version =~ ^v[01]\.$number\.$number(-[0-9A-Za-z.-]+)?$ ]] ||
+		fail "\"$version\" is not a version like v0.1.0; v2 and later would need new module paths"
+	[ -z "$(git status --porcelain)" ] || fail "there are uncommitted changes"
+	git symbolic-ref -q HEAD >/dev/null || fail "no branch is checked out"
+	for dir in $(published_modules); do
+		[ -z "$(git tag --list "$(tag_of "$dir")")" ] || fail "the tag $(tag_of "$dir") already exists"
 	done
-	git commit -q -a --amend --no-edit
-	for dir in "${published[@]}"; do # what was tagged before moves to the amended commit
-		[[ "$tagged " != *" $(module "$dir") "* ]] || git tag -f -a -m "$(module "$dir") $version" "$(tag "$dir")" >/dev/null
+	awk '/^## / { unreleased = /Unreleased/ } unreleased && /^- / { found = 1 } END { exit !found }' CHANGELOG.md ||
+		fail "CHANGELOG.md lists nothing under [Unreleased]"
+
+	# Only v0.N.0 and v1.0.0 may break compatibility.
+	if ! [[ $version =~ ^(v0\.$number|v1\.0)\.0(-|$) ]]; then
+		breaking=$(scripts/api.sh)
+		[ -z "$breaking" ] || fail "$version must be compatible with the previous release, but:"$'\n'"$breaking"
+	fi
+}
+
+# Makes the go command fetch the project's modules from the current folder's tags, so that it computes
+# the same checksums that users will get. A temporary module cache keeps a trial out of the real one.
+fetch_own_modules_from_here() {
+	local n=${GIT_CONFIG_COUNT:-0}
+	export "GIT_CONFIG_KEY_$n=url.file://$PWD.insteadOf" "GIT_CONFIG_VALUE_$n=https://$root_module"
+	export GIT_CONFIG_COUNT=$((n + 1))
+
+	GOPROXY=file://$(go env GOMODCACHE)/cache/download,$(go env GOPROXY)
+	GONOPROXY=$root_module,$(go env GONOPROXY)
+	GONOSUMDB=$root_module,$(go env GONOSUMDB)
+	export GOPROXY GONOPROXY GONOSUMDB GOMODCACHE=$work/modules GOFLAGS="-modcacherw ${GOFLAGS-}"
+}
+
+tag_head() {
+	git tag --force --annotate --message "$(module_path "$1") $version" "$(tag_of "$1")" >/dev/null
+}
+
+commit_release() {
+	local dir dependency
+	awk -v heading="## [${version#v}] - $(date -u +%F)" \
+		'{ print } /^## \[Unreleased\]/ { print "\n" heading }' CHANGELOG.md >"$work/changelog"
+	cp "$work/changelog" CHANGELOG.md
+
+	for dir in $(modules); do
+		for dependency in $(dependencies "$dir"); do
+			go mod edit -require="$(module_path "$dependency")@$version" "$dir/go.mod"
+		done
 	done
-	todo=$later
+	git commit --quiet --all --message "Release $version"
+
+	# A module's go.sum needs the checksums of its dependencies, so those are tagged first.
+	for dir in $(release_order); do
+		for dependency in $(published_modules); do
+			go mod edit -dropreplace="$(module_path "$dependency")" "$dir/go.mod"
+		done
+		! grep -q '=>' "$dir/go.mod" || fail "$dir/go.mod replaces a module that is not ours"
+		(cd "$dir" && go mod tidy) 2>"$work/log" || fail "go mod tidy failed in $dir: $(cat "$work/log")"
+		git add --all
+		git commit --quiet --amend --no-edit
+		tag_head "$dir"
+	done
+
+	# Moving a tag to the final commit keeps its checksum, because only other modules have changed since.
+	for dir in $(published_modules); do tag_head "$dir"; done
+}
+
+# Checks that each module's imports and checksums resolve from the final tags.
+verify_release() {
+	local dir
+	rm -rf "$GOMODCACHE"/{cache/vcs,cache/download/"$root_module","$root_module","$root_module"@*}
+	for dir in $(published_modules); do
+		(cd "$dir" && go list -test -deps ./...) &>"$work/log" || fail "$dir is broken: $(cat "$work/log")"
+		echo "verified $(module_path "$dir")@$version"
+	done
+}
+
+check_preconditions
+branch=$(git symbolic-ref --short HEAD)
+start=$(git rev-parse --short HEAD)
+tags=$(for dir in $(published_modules); do tag_of "$dir"; done | xargs)
+
+work=$(mktemp -d)
+trap 'rm -rf "$work"' EXIT
+git clone --quiet --shared --no-tags . "$work/clone"
+for key in user.name user.email; do # these may be configured for this repository only
+	if value=$(git config "$key"); then git -C "$work/clone" config "$key" "$value"; fi
 done
+cd "$work/clone"
 
-# 3. The tagged commit, as users get it: from the tags.
+fetch_own_modules_from_here
+commit_release
+verify_release
+git checkout --quiet --no-overlay "$start" -- '*go.mod' '*go.sum'
+git commit --quiet --message "Restore the replace directives after $version"
 
-rm -rf "$GOMODCACHE/cache/vcs" "$GOMODCACHE/cache/download/$path" "$GOMODCACHE/$path" "$GOMODCACHE/$path"@*
-while read -r dir; do
-	(cd "$dir" && go list -mod=readonly -m all) &>"$tmp/log" || die "$dir: go.mod of the tagged commit: $(cat "$tmp/log")"
-done <<<"$modules"
-for dir in "${published[@]}"; do
-	(cd "$dir" && go list -mod=readonly -test -deps ./...) &>"$tmp/log" || die "$dir: the tagged commit: $(cat "$tmp/log")"
-	[ -n "$unchecked" ] || (cd "$dir" && go vet ./...) || die "$dir: the tagged commit does not build"
-	echo "release: $(module "$dir")@$version"
-done
-
-[ -z "$packages" ] || scripts/packages.sh "$packages"
-
-git ls-files -z '*go.mod' '*go.sum' | xargs -0 git checkout -q "$before" --
-git commit -q -a -m "Develop on after $version" -m "With replace again, as before the release."
-[ "$(git diff --name-only "$before" HEAD)" = CHANGELOG.md ] || die "more than CHANGELOG.md would change: $(git diff --stat "$before" HEAD)"
-after=$(git rev-parse HEAD)
-cd "$OLDPWD"
-
-# 4. Into this repository, or not.
-
-tags=()
-for dir in "${published[@]}"; do tags+=("$(tag "$dir")"); done
-if [ -z "$apply" ]; then
-	echo "release: dry: would add two commits to $branch, and the tags ${tags[*]}; do it with APPLY=1 (-apply)"
+if ! $apply; then
+	echo "The trial succeeded. With APPLY=1, it would add two commits to $branch, and the tags $tags."
 	exit
 fi
-git fetch -q --no-tags "$tmp/clone" "$after"
-git merge -q --ff-only "$after"
-refs=()
-for name in "${tags[@]}"; do refs+=("refs/tags/$name:refs/tags/$name"); done
-git fetch -q --no-tags --atomic "$tmp/clone" "${refs[@]}"
-cat <<END
-release: $version is made, here alone. When CI is green on $branch, push all at once:
+cd "$repository"
+git pull --quiet --ff-only --tags "$work/clone" HEAD
+cat <<EOF
 
-    git push --atomic origin $branch ${tags[*]}
+$version has been committed and tagged locally. Once CI has passed, publish it:
 
-A tag that is public is for ever: the module proxy keeps it. To undo before that:
+    git push --atomic origin $branch $tags
 
-    git tag -d ${tags[*]}; git reset --hard ${before:0:12}
-END
+A published version can never be changed. Until then, this undoes the release:
+
+    git tag -d $tags && git reset --hard $start
+EOF

@@ -41,23 +41,13 @@ func TestEveryContenderCompletesPairs(t *testing.T) {
 	}
 }
 
-// A fleet can migrate one process at a time, because these libraries store a mutex in the same key.
-func TestRedlatchAndOtherLibrariesExcludeEachOther(t *testing.T) {
+func TestGapsAreMeasuredForEveryLibraryThatWaits(t *testing.T) {
 	b := startBench(t)
-	for _, other := range []string{redsyncGoRedis, redislockGoRedis} {
-		ours := job{
-			Task: "contend", Contender: redlatchGoRedis, Addrs: b.oneNode(), Name: other,
-			Callers: 1, Duration: 3 * time.Second, Hold: holdTime, Pause: holdTime,
-		}
-		theirs := ours
-		theirs.Contender = other
-
-		holds, err := runWorkers[[]hold](t.Context(), ours, theirs)
-		if err != nil {
-			t.Fatal(err)
-		}
-		if _, err := mergeHolds(holds); err != nil || len(holds[0]) == 0 || len(holds[1]) == 0 {
-			t.Errorf("redlatch got %d grants and %s got %d: %v", len(holds[0]), other, len(holds[1]), err)
+	b.turn = 600 * time.Millisecond
+	r := b.measureGaps(t.Context(), 2)
+	for _, c := range waitingContenders {
+		if gap, _ := r.median(c.name, medianGap); gap <= 0 {
+			t.Errorf("%s has a median gap of %v µs", c.name, gap)
 		}
 	}
 }

@@ -20,7 +20,7 @@ require (
 	github.com/go-redsync/redsync/v4 v4.18.1
 	github.com/gomodule/redigo v1.9.3
 	github.com/redis/go-redis/v9 v9.24.1
-	github.com/redis/rueidis v1.0.79
+	github.com/redis/rueidis v1.0.80
 	github.com/redlatch/redlatch v0.0.0
 	github.com/redlatch/redlatch/adapters/goredis v0.0.0
 	github.com/redlatch/redlatch/adapters/redigo v0.0.0

@@ -1,3 +1,2 @@
-// Package release has the test of scripts/release.sh: it makes a version in a clone, and
-// uses that as a stranger would.
+// Package release tests scripts/release.sh on a clone of the repository's last commit.
 package release

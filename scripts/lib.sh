@@ -1,0 +1,61 @@
+# shellcheck shell=bash
+# Shared by the scripts in this folder. Sourcing it changes to the root of the repository.
+set -euo pipefail
+cd "$(dirname "${BASH_SOURCE[0]}")/.."
+export GOWORK=off # each module must work by itself, as it does for users
+
+repository=$PWD
+root_module=github.com/redlatch/redlatch
+
+fail() {
+	echo "${0##*/}: $*" >&2
+	exit 1
+}
+
+# Prints the folder of every module. The root is ".".
+modules() {
+	find . -name go.mod -not -path './.*' -exec dirname {} \; | sed 's|^\./||' | sort
+}
+
+# Prints the folder of every module that gets version tags.
+published_modules() {
+	modules | grep -Ev '^(examples|tests)(/|$)'
+}
+
+# module_path FOLDER prints the import path of the module in that folder.
+module_path() {
+	if [ "$1" = . ]; then echo "$root_module"; else echo "$root_module/$1"; fi
+}
+
+# tool PACKAGE@VERSION prints the path of a Go program, which it installs into .tools on first use.
+tool() {
+	local package=${1%@*} version=${1#*@}
+	local name=${package##*/}
+	local dir=$repository/.tools/$name-$version
+	[ -x "$dir/$name" ] || GOBIN=$dir go install "$1" >&2 || fail "cannot install $1"
+	echo "$dir/$name"
+}
+
+failures=()
+
+# step FOLDER COMMAND... runs a command in a folder. If it fails, the remaining steps still run.
+step() {
+	local folder=$1 start=$SECONDS outcome=passed
+	shift
+	echo "==> $folder: $*"
+	if ! (cd "$folder" && "$@"); then
+		outcome=FAILED
+		failures+=("$folder: $*")
+	fi
+	echo "<== $outcome in $((SECONDS - start)) s"
+}
+
+# Lists the steps that have failed, and exits with an error if there are any.
+summarize_steps() {
+	echo
+	if [ ${#failures[@]} != 0 ]; then
+		printf 'FAILED in %s\n' "${failures[@]}"
+		exit 1
+	fi
+	echo "All steps passed in $SECONDS s."
+}
