@@ -144,7 +144,8 @@ func check(history []porcupine.Operation) (porcupine.CheckResult, porcupine.Line
 func describeFailure(history []porcupine.Operation, info porcupine.LinearizationInfo) string {
 	byLength := func(a, b []porcupine.Operation) int { return len(a) - len(b) }
 	explained := slices.MaxFunc(append(info.PartialLinearizationsOperations()[0], nil), byLength)
-	rest := slices.DeleteFunc(slices.Clone(history), func(op porcupine.Operation) bool { return slices.Contains(explained, op) })
+	isExplained := func(op porcupine.Operation) bool { return slices.Contains(explained, op) }
+	rest := slices.DeleteFunc(slices.Clone(history), isExplained)
 	slices.SortFunc(rest, func(a, b porcupine.Operation) int { return cmp.Compare(a.Call, b.Call) })
 
 	var text strings.Builder
@@ -181,7 +182,7 @@ func TestScriptsAreLinearizable(t *testing.T) {
 					}
 					r := run(t, server, kind, nil)
 					if result, info := check(r.history); result != porcupine.Ok {
-						t.Fatalf("the result for %d calls is %s; %s", len(r.history), result, describeFailure(r.history, info))
+						t.Fatalf("the result is %s; %s", result, describeFailure(r.history, info))
 					}
 					missing = slices.DeleteFunc(missing, func(event string) bool { return r.counts[event] > 0 })
 				}

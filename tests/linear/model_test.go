@@ -241,7 +241,9 @@ func (l *lock) enqueue(req request) {
 
 	l.dequeue(req.ID)
 	l.queue = append(l.queue, waiter{req.ID, req.Mode, max(ticket, 1), req.ClaimWindow})
-	slices.SortFunc(l.queue, func(a, b waiter) int { return cmp.Or(cmp.Compare(a.ticket, b.ticket), cmp.Compare(a.id, b.id)) })
+	slices.SortFunc(l.queue, func(a, b waiter) int {
+		return cmp.Or(cmp.Compare(a.ticket, b.ticket), cmp.Compare(a.id, b.id))
+	})
 }
 
 // handOver reserves the lock for the waiters at the front of the queue, for as long as they fit.

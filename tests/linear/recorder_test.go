@@ -125,7 +125,8 @@ func (r *recorder) deliver(source string, keys, args []string) (any, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	got := parseReply(value)
-	r.history = append(r.history, porcupine.Operation{Input: req, Output: got, Call: int64(req.Start), Return: int64(req.End)})
+	op := porcupine.Operation{Input: req, Output: got, Call: int64(req.Start), Return: int64(req.End)}
+	r.history = append(r.history, op)
 	r.counts[script+" "+statusNames[got.Status]]++
 	return value, nil
 }

@@ -39,7 +39,8 @@ func readACLDoc(t *testing.T) aclDoc {
 	}
 
 	doc := aclDoc{rights: strings.Fields(string(rule[1])), byFeature: map[string][]string{}}
-	for _, row := range regexp.MustCompile("(?m)^\\| (.*) \\| `([+~].*)` \\|$").FindAllStringSubmatch(string(text), -1) {
+	tableRow := regexp.MustCompile("(?m)^\\| (.*) \\| `([+~].*)` \\|$")
+	for _, row := range tableRow.FindAllStringSubmatch(string(text), -1) {
 		doc.byFeature[row[1]] = strings.Fields(strings.ReplaceAll(row[2], `\|`, "|"))
 	}
 	return doc
@@ -112,7 +113,7 @@ func steps(fns ...func() error) error {
 	return nil
 }
 
-// handOver extends a lease and passes the lock to a waiter, which an operator then revokes.
+// handOver extends a lease and passes the lock to a waiter. Then it revokes another lease.
 func handOver(ctx context.Context, lock redlatch.Locker) error {
 	lease, err := lock.Lock(ctx)
 	if err != nil {
@@ -328,7 +329,8 @@ func TestDocumentedUserHasEveryCommandOfTheScripts(t *testing.T) {
 
 func mustBeDenied(t *testing.T, err error, name string) {
 	t.Helper()
-	if nodeErr, ok := errors.AsType[*redlatch.NodeError](err); !ok || nodeErr.Temporary() || !mentions(nodeErr, name) {
+	nodeErr, ok := errors.AsType[*redlatch.NodeError](err)
+	if !ok || nodeErr.Temporary() || !mentions(nodeErr, name) {
 		t.Errorf("got error %v, want a permanent NodeError that names %s", err, name)
 	}
 }
@@ -361,7 +363,8 @@ func TestErrorNamesDeniedKey(t *testing.T) {
 	forEachImage(t, func(t *testing.T, config *redistest.Config) {
 		servers := startServers(t, 3, config)
 		forEachClient(t, func(t *testing.T, c client) {
-			commands := slices.DeleteFunc(slices.Clone(doc.rights), func(r string) bool { return r[0] == '~' })
+			isKeyPattern := func(right string) bool { return right[0] == '~' }
+			rights := slices.DeleteFunc(slices.Concat(doc.rights, doc.clientRights(t, c, false)), isKeyPattern)
 			for _, tt := range []struct {
 				nodes    int
 				patterns []string
@@ -371,8 +374,9 @@ func TestErrorNamesDeniedKey(t *testing.T) {
 				{1, []string{"~{app:*"}, "app:job"},
 				{3, []string{"~app:job", "~{app:job}:*"}, "app:redlatch:mark"},
 			} {
-				endpoints := endpointsWith(t, servers[:tt.nodes], commands, tt.patterns, doc.clientRights(t, c, false))
-				_, err := c.connect(t, &redlatch.Options{KeyPrefix: aclKeyPrefix}, endpoints...).Mutex("job").TryLock(t.Context())
+				endpoints := endpointsWith(t, servers[:tt.nodes], rights, tt.patterns)
+				p := c.connect(t, &redlatch.Options{KeyPrefix: aclKeyPrefix}, endpoints...)
+				_, err := p.Mutex("job").TryLock(t.Context())
 				mustBeDenied(t, err, tt.denied)
 			}
 		})
@@ -401,7 +405,8 @@ func TestOptionsNeedTheirDocumentedRights(t *testing.T) {
 
 				_, err := newMutex(nil).TryLock(t.Context())
 				mustBeDenied(t, err, tt.command)
-				eventually(t, "the attempt is undone", func() bool { return !servers[0].hasKey(t, aclKeyPrefix+t.Name()) })
+				key := aclKeyPrefix + t.Name()
+				eventually(t, "the attempt is undone", func() bool { return !servers[0].hasKey(t, key) })
 				mustFailTemporarily(t, newMutex(doc.rightsFor(t, tt.feature)), tt.refusal)
 			})
 		}

@@ -65,8 +65,10 @@ func (c *cluster) awaitAgreement(t *testing.T) {
 	for _, s := range all {
 		eventually(t, s.Addr()+" knows the whole cluster", func() bool {
 			nodes := s.control.ClusterNodes(t.Context()).Val()
-			return strings.Count(nodes, " connected") == len(all) && strings.Count(nodes, "slave ") == len(c.replicas) &&
-				strings.Contains(s.control.ClusterInfo(t.Context()).Val(), "cluster_state:ok")
+			isConnected := strings.Count(nodes, " connected") == len(all)
+			knowsRoles := strings.Count(nodes, "slave ") == len(c.replicas)
+			isServing := strings.Contains(s.control.ClusterInfo(t.Context()).Val(), "cluster_state:ok")
+			return isConnected && knowsRoles && isServing
 		})
 	}
 }
@@ -252,7 +254,8 @@ func TestLeasesAreExtendedDuringSlotMigration(t *testing.T) {
 	tag := shardTags[0]
 	var leases []*redlatch.Lease
 	for _, c := range clusterClients {
-		leases = append(leases, lockEachKind(t, c.connect(t, frequentExtensions(), cluster.endpoint()), tag+c.name)...)
+		holder := c.connect(t, frequentExtensions(), cluster.endpoint())
+		leases = append(leases, lockEachKind(t, holder, tag+c.name)...)
 	}
 
 	m := cluster.beginMigration(t, tag, 0, 1)

@@ -17,7 +17,7 @@ import (
 var (
 	numFailovers = flag.Int("failovers", 0, "how many failovers TestMeasureFailovers performs")
 	numReplicas  = flag.Int("replicas", 1, "how many replicas TestMeasureFailovers uses: 1 or 2")
-	killPrimary  = flag.Bool("kill", false, "make TestMeasureFailovers kill the primary instead of using SENTINEL FAILOVER")
+	killPrimary  = flag.Bool("kill", false, "make TestMeasureFailovers kill the primary each time")
 )
 
 // TestMeasureFailovers reports how many locks are granted twice with each client and each value of
@@ -68,15 +68,16 @@ type uniqueLocker struct {
 func newUniqueLockers(t *testing.T, g *sentinelGroup) (lockers []*uniqueLocker) {
 	for minReplicas := range len(g.replicas) + 1 {
 		for _, c := range allClients {
-			opts := &redlatch.Options{MinReplicas: minReplicas, Expiry: time.Hour}
-			lockers = append(lockers, &uniqueLocker{client: c, minReplicas: minReplicas, provider: c.connect(t, opts, g.endpoint())})
+			p := c.connect(t, &redlatch.Options{MinReplicas: minReplicas, Expiry: time.Hour}, g.endpoint())
+			lockers = append(lockers, &uniqueLocker{client: c, minReplicas: minReplicas, provider: p})
 		}
 	}
 	return lockers
 }
 
 func (l *uniqueLocker) String() string {
-	return fmt.Sprintf("%-9s MinReplicas=%d: %6d attempts, %6d granted, %5d granted twice in %2d failovers, longest gap %v",
+	return fmt.Sprintf(
+		"%-9s MinReplicas=%d: %6d attempts, %6d granted, %5d granted twice in %2d failovers, longest gap %v",
 		l.client.name, l.minReplicas, l.attempts, l.granted, l.grantedTwice, l.affectedFailovers,
 		l.longestGap.Round(100*time.Millisecond))
 }
@@ -178,8 +179,10 @@ func BenchmarkMinReplicas(b *testing.B) {
 	for _, c := range allClients {
 		for _, callers := range []int{1, 64} {
 			for minReplicas := range len(servers) {
-				b.Run(fmt.Sprintf("client=%s/callers=%d/MinReplicas=%d", c.name, callers, minReplicas), func(b *testing.B) {
-					benchmarkCallers(b, c.connect(b, &redlatch.Options{MinReplicas: minReplicas}, servers[0].endpoint()), callers)
+				name := fmt.Sprintf("client=%s/callers=%d/MinReplicas=%d", c.name, callers, minReplicas)
+				b.Run(name, func(b *testing.B) {
+					p := c.connect(b, &redlatch.Options{MinReplicas: minReplicas}, servers[0].endpoint())
+					benchmarkCallers(b, p, callers)
 				})
 			}
 		}

@@ -131,7 +131,9 @@ func dotnetPermit(ctx context.Context, c *redis.Client, key string, limit int, t
 			local key, limit, ttl, time = KEYS[1], tonumber(ARGV[1]), tonumber(ARGV[2]), redis.call('TIME')
 			local now = time[1] * 1000 + math.floor(time[2] / 1000)
 		`
-		return func() bool { return c.Eval(ctx, prelude+body, []string{key}, limit, ttl.Milliseconds()).Val() == int64(1) }
+		return func() bool {
+			return c.Eval(ctx, prelude+body, []string{key}, limit, ttl.Milliseconds()).Val() == int64(1)
+		}
 	}
 	return foreignLock{
 		tryLock: run(`

@@ -107,7 +107,8 @@ func (l *load) awaitProgress(t *testing.T) {
 		targets[i] = w.grants.Load() + 3
 	}
 	for i, w := range l.workers {
-		eventually(t, w.request.Client+" acquires "+w.request.Name, func() bool { return w.grants.Load() >= targets[i] })
+		what := w.request.Client + " acquires " + w.request.Name
+		eventually(t, what, func() bool { return w.grants.Load() >= targets[i] })
 	}
 }
 

@@ -167,7 +167,9 @@ type lockKind struct {
 var lockKinds = []lockKind{
 	{"mutex", func(p *redlatch.Provider, name string) redlatch.Locker { return p.Mutex(name) }},
 	{"writer", func(p *redlatch.Provider, name string) redlatch.Locker { return p.RWMutex(name) }},
-	{"semaphore", func(p *redlatch.Provider, name string) redlatch.Locker { return newSemaphore(p, name, 1).Locker() }},
+	{"semaphore", func(p *redlatch.Provider, name string) redlatch.Locker {
+		return newSemaphore(p, name, 1).Locker()
+	}},
 }
 
 func newSemaphore(p *redlatch.Provider, name string, limit int) *redlatch.Semaphore {

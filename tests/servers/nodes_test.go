@@ -15,7 +15,8 @@ func TestThreeNodesTolerateOneFailure(t *testing.T) {
 	servers := startServers(t, 3, nil)
 	var leases []*redlatch.Lease
 	for _, c := range allClients {
-		leases = append(leases, lockEachKind(t, c.connect(t, frequentExtensions(), endpointsOf(servers)...), c.name)...)
+		holder := c.connect(t, frequentExtensions(), endpointsOf(servers)...)
+		leases = append(leases, lockEachKind(t, holder, c.name)...)
 	}
 	load := startLoad(t, "load", allClients, endpointsOf(servers)...)
 
@@ -51,7 +52,8 @@ func TestDatabasesOfOneServerAreNotSeparateNodes(t *testing.T) {
 		for i := range endpoints {
 			endpoints[i].database = i + 1
 		}
-		if _, err := c.connect(t, nil, endpoints...).Mutex(c.name).Lock(testContext(t)); !errors.Is(err, redlatch.ErrInvalid) {
+		_, err := c.connect(t, nil, endpoints...).Mutex(c.name).Lock(testContext(t))
+		if !errors.Is(err, redlatch.ErrInvalid) {
 			t.Errorf("got error %v, want ErrInvalid", err)
 		}
 	})
@@ -73,11 +75,11 @@ func TestWrongPasswordEndsWaitForReady(t *testing.T) {
 			ctx := testContext(t)
 			_, err := redlatch.WaitForReady(p.Mutex(fmt.Sprint(numWrong))).Lock(ctx)
 			if err == nil || ctx.Err() != nil || isTemporary(err) {
-				t.Fatalf("%d wrong passwords: got error %v, want a permanent failure before the deadline", numWrong, err)
+				t.Fatalf("%d wrong passwords: got error %v, want a permanent failure at once", numWrong, err)
 			}
 			blamed, rejected := strings.Count(err.Error(), "node "), strings.Count(err.Error(), "WRONGPASS")
 			if blamed < 2 || blamed != rejected {
-				t.Errorf("%d wrong passwords: got error %q, want only the nodes that rejected the password", numWrong, err)
+				t.Errorf("%d wrong passwords: got error %q, want it to blame only those nodes", numWrong, err)
 			}
 		}
 	})

@@ -35,7 +35,8 @@ func runChild() {
 		os.Exit(0)
 	}()
 
-	p, err := redlatch.New(&redlatch.Options{Expiry: childExpiry}, goredis.New(redis.NewClient(&redis.Options{Addr: addr})))
+	node := goredis.New(redis.NewClient(&redis.Options{Addr: addr}))
+	p, err := redlatch.New(&redlatch.Options{Expiry: childExpiry}, node)
 	if err != nil {
 		panic(err)
 	}

@@ -49,7 +49,8 @@ func TestUnacknowledgedWritesDoNotCount(t *testing.T) {
 
 		breakReplication(t, replica)
 		eventually(t, "the lease ends", func() bool { return lease.Context().Err() != nil })
-		if cause := context.Cause(lease.Context()); !errors.Is(cause, redlatch.ErrLost) || !mentions(cause, "NOREPLICAS") {
+		cause := context.Cause(lease.Context())
+		if !errors.Is(cause, redlatch.ErrLost) || !mentions(cause, "NOREPLICAS") {
 			t.Errorf("the lease ended with %q, want ErrLost because of NOREPLICAS", cause)
 		}
 	})
@@ -136,7 +137,8 @@ func TestMinReplicasProtectsOnlyIfAcknowledgingReplicaIsPromoted(t *testing.T) {
 				p := c.connect(t, withMinReplicas(1), g.endpoint())
 				leases = append(leases, mustLock(t, redlatch.WaitForReady(p.Mutex(c.name))))
 			}
-			mustFailTemporarily(t, goRedisClient.connect(t, withMinReplicas(2), g.endpoint()).Mutex("both"), "NOREPLICAS")
+			needsBoth := goRedisClient.connect(t, withMinReplicas(2), g.endpoint())
+			mustFailTemporarily(t, needsBoth.Mutex("free"), "NOREPLICAS")
 
 			redistest.Do(t, g.primary.Kill)
 			restoreReplication()

@@ -8,6 +8,7 @@ import (
 	"net"
 	"net/http"
 	"net/http/httptest"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -280,7 +281,8 @@ func TestWaitersWithDifferentTTLsShareConnections(t *testing.T) {
 				for i := range numWaiters {
 					name := fmt.Sprint(e.username, "/", i)
 					s.do(t, "SET", name, "another holder")
-					mutex, err := p.Mutex(name).With(redlatch.LockOptions{TTL: time.Minute * time.Duration(1+i%numTTLs)})
+					ttl := time.Minute * time.Duration(1+i%numTTLs)
+					mutex, err := p.Mutex(name).With(redlatch.LockOptions{TTL: ttl})
 					if err != nil {
 						t.Fatal(err)
 					}
@@ -288,16 +290,30 @@ func TestWaitersWithDifferentTTLsShareConnections(t *testing.T) {
 				}
 				eventually(t, "all waiters are queued and subscribed", func() bool {
 					queues := s.control.Keys(t.Context(), "{"+e.username+"/*}:queue").Val()
-					return len(queues) == numWaiters && strings.Contains(s.control.ClientList(t.Context()).Val(), " sub=1 ")
+					_, subscriptions := countConnections(t, s, e.username)
+					return len(queues) == numWaiters && subscriptions > 0
 				})
 
-				list := s.control.ClientList(t.Context()).Val()
-				connections, subscriptions := strings.Count(list, " user="+e.username+" "), strings.Count(list, " sub=1 ")
-				t.Logf("%d connections, including %d for the subscription", connections, subscriptions)
+				connections, subscriptions := countConnections(t, s, e.username)
+				t.Logf("%d connections, of which %d subscribed", connections, subscriptions)
 				if connections > maxConnections || subscriptions != 1 {
 					t.Errorf("want at most %d connections, and one subscription", maxConnections)
 				}
 			})
 		}
 	})
+}
+
+func countConnections(t *testing.T, s *server, username string) (connections, subscriptions int) {
+	for line := range strings.Lines(s.control.ClientList(t.Context()).Val()) {
+		fields := strings.Fields(line)
+		if !slices.Contains(fields, "user="+username) {
+			continue
+		}
+		connections++
+		if slices.Contains(fields, "sub=1") {
+			subscriptions++
+		}
+	}
+	return connections, subscriptions
 }
