@@ -93,7 +93,7 @@ func (s *server) do(t testing.TB, args ...any) any {
 
 // info returns a field of the INFO command, or "" if there is no such field or the server is unreachable.
 func (s *server) info(field string) string {
-	_, rest, _ := strings.Cut(s.control.Info(context.Background(), "all").Val(), "\r\n"+field+":")
+	_, rest, _ := strings.Cut(s.control.Info(context.Background()).Val(), "\r\n"+field+":")
 	value, _, _ := strings.Cut(rest, "\r\n")
 	return value
 }

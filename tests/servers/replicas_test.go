@@ -142,7 +142,7 @@ func TestMinReplicasProtectsOnlyIfAcknowledgingReplicaIsPromoted(t *testing.T) {
 
 			redistest.Do(t, g.primary.Kill)
 			restoreReplication()
-			g.awaitPromotion(t)
+			g.awaitAutomaticFailover(t)
 			if got := g.primary == lagging; got != preferLagging {
 				t.Fatalf("the lagging replica was promoted: %t, want %t", got, preferLagging)
 			}

@@ -2,7 +2,9 @@ package servers_test
 
 import (
 	"slices"
+	"strings"
 	"testing"
+	"time"
 
 	"github.com/redlatch/redlatch"
 	"github.com/redlatch/redlatch/conformance/redistest"
@@ -23,12 +25,39 @@ func startSentinelGroup(t testing.TB, replicas int) *sentinelGroup {
 	servers := controlServers(t, s.Servers())
 	g := &sentinelGroup{Sentinel: s, sentinels: controlServers(t, s.Sentinels()), primary: servers[0]}
 
-	g.replicas = servers[1 : 1+replicas]
-	for _, surplus := range servers[1+replicas:] {
-		redistest.Do(t, surplus.Kill)
+	g.setDownAfter(t, waitLimit)
+
+	g.replicas = servers[1:]
+	if replicas == 1 {
+		g.removeLastReplica(t)
 	}
 	g.awaitReplicas(t)
 	return g
+}
+
+// setDownAfter sets how long a server may be silent before it is replaced. That time is short only while a
+// test waits for it, since a busy machine would otherwise cause failovers of its own.
+func (g *sentinelGroup) setDownAfter(t testing.TB, d time.Duration) {
+	t.Helper()
+	for _, s := range g.sentinels {
+		s.do(t, "SENTINEL", "SET", g.Name(), "down-after-milliseconds", d.Milliseconds())
+	}
+}
+
+func (g *sentinelGroup) removeLastReplica(t testing.TB) {
+	t.Helper()
+	redistest.Do(t, g.replicas[1].Kill)
+	g.replicas = g.replicas[:1]
+	eventually(t, "the primary has one replica", func() bool { return g.primary.infoInt("connected_slaves") == 1 })
+
+	for _, s := range g.sentinels {
+		s.do(t, "SENTINEL", "RESET", g.Name())
+	}
+	for _, s := range g.sentinels {
+		eventually(t, "a Sentinel has rediscovered the group", func() bool {
+			return strings.HasSuffix(s.info("master0"), "slaves=1,sentinels=3")
+		})
+	}
 }
 
 func (g *sentinelGroup) endpoint() endpoint { return endpoint{addrs: g.Addrs(), primaryName: g.Name()} }
@@ -55,8 +84,15 @@ func (g *sentinelGroup) killPrimary(t testing.TB) *server {
 	t.Helper()
 	killed := g.primary
 	redistest.Do(t, killed.Kill)
-	g.awaitPromotion(t)
+	g.awaitAutomaticFailover(t)
 	return killed
+}
+
+func (g *sentinelGroup) awaitAutomaticFailover(t testing.TB) {
+	t.Helper()
+	g.setDownAfter(t, 2*time.Second)
+	g.awaitPromotion(t)
+	g.setDownAfter(t, waitLimit)
 }
 
 func (g *sentinelGroup) awaitPromotion(t testing.TB) {
