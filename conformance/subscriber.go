@@ -208,6 +208,7 @@ func testSubscriptionEndsWithItsContext(e *env) {
 func testSubscriptionLeavesNothingBehind(e *env) {
 	s := e.connect()
 	channel := e.key("channel")
+	e.publish(s, channel, "x") // a cluster client starts goroutines for each server when it loads the slot map
 
 	// Goroutines inherit profiler labels, which separate ours from those of concurrent cases. A client may
 	// start a few on first use, so only one or more for each subscription is a leak.
