@@ -72,11 +72,18 @@ func (b *batch) transmit(ctx context.Context) {
 		}
 
 		b.recordFailedCopy(err)
-		if !failure.BrokenConnection(err) || attempt == tuning.MaxBrokenConnections || ctx.Err() != nil {
+		if !failure.BrokenConnection(err) || attempt == tuning.MaxBrokenConnections || hasEnded(ctx) {
 			b.transmitFailed(err)
 			return
 		}
 	}
+}
+
+// hasEnded is like ctx.Err() != nil, but does not wait for the context's timer. A client that puts the deadline
+// on its socket may time out just before that fires.
+func hasEnded(ctx context.Context) bool {
+	deadline, _ := ctx.Deadline()
+	return ctx.Err() != nil || !time.Now().Before(deadline)
 }
 
 // answered completes the calls with the server's replies, unless another copy was faster.

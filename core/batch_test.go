@@ -5,6 +5,9 @@ package core_test
 import (
 	"context"
 	"io"
+	"net"
+	"os"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -110,6 +113,34 @@ func TestBrokenConnectionsAreRetriedAtOnce(t *testing.T) {
 		node.On("acquire", fake.Disconnect)
 		want.ErrorIs(t, tryLockErr(t, m), io.EOF)
 		want.Equal(t, "sends", node.Count("acquire"), 3+tuning.MaxBrokenConnections)
+	})
+}
+
+// A socketDeadlines client gives up at the context's deadline, but by its own timer, as redigo does.
+type socketDeadlines struct {
+	core.Scripter
+	lateCalls atomic.Int32
+}
+
+func (s *socketDeadlines) EvalSha(ctx context.Context, _ string, _, _ []string) (any, error) {
+	deadline, _ := ctx.Deadline()
+	if !time.Now().Before(deadline) {
+		s.lateCalls.Add(1)
+	}
+	time.Sleep(time.Until(deadline))
+	return nil, &net.OpError{Op: "read", Err: os.ErrDeadlineExceeded}
+}
+
+// Such a call would time out at once, and cost the application one of its idle connections.
+func TestBatchIsNotSentAgainAtItsDeadline(t *testing.T) {
+	fake.Run(t, func(t *testing.T) {
+		node := &socketDeadlines{}
+		m := newMutex(t, &core.Options{Expiry: time.Second}, node)
+		for range 20 { // the two timers fire in random order
+			_, err := m.TryLock(context.Background())
+			want.ErrorIs(t, err, core.ErrTimeout)
+		}
+		want.Equal(t, "calls after their deadline", node.lateCalls.Load(), 0)
 	})
 }
 
