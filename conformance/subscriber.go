@@ -210,14 +210,18 @@ func testSubscriptionLeavesNothingBehind(e *env) {
 	channel := e.key("channel")
 	e.publish(s, channel, "x") // a cluster client starts goroutines for each server when it loads the slot map
 
-	// Goroutines inherit profiler labels, which separate ours from those of concurrent cases. A client may
-	// start a few on first use, so only one or more for each subscription is a leak.
+	subscribeAndCancel := func() {
+		sub := e.subscribe(s, channel)
+		sub.cancel()
+		e.wantEnd(sub, "its context ended")
+	}
+	subscribeAndCancel() // a client may start its own goroutines on first use
+
+	// Goroutines inherit profiler labels, which separate ours from those of concurrent cases.
 	const subscriptions = 8
 	pprof.Do(e.ctx, pprof.Labels("case", e.id), func(context.Context) {
 		for range subscriptions {
-			sub := e.subscribe(s, channel)
-			sub.cancel()
-			e.wantEnd(sub, "its context ended")
+			subscribeAndCancel()
 		}
 	})
 
