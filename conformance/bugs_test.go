@@ -20,7 +20,7 @@ import (
 type (
 	evalFunc      func(ctx context.Context, call core.Call) (any, error)
 	pipelineFunc  func(ctx context.Context, calls []core.Call) ([]any, error)
-	waitFunc      func(ctx context.Context, calls []core.Call, replicas int, timeout time.Duration) ([]any, int, error)
+	waitFunc      func(ctx context.Context, calls []core.Call, n int, d time.Duration) ([]any, int, error)
 	subscribeFunc func(ctx context.Context, channel string, ready func(), deliver func(string)) error
 )
 
@@ -70,7 +70,9 @@ func (a *adapter) Pipeline(ctx context.Context, calls []core.Call) ([]any, error
 	return a.pipeline(ctx, calls)
 }
 
-func (a *adapter) PipelineAndWait(ctx context.Context, calls []core.Call, n int, d time.Duration) ([]any, int, error) {
+func (a *adapter) PipelineAndWait(
+	ctx context.Context, calls []core.Call, n int, d time.Duration,
+) ([]any, int, error) {
 	return a.wait(ctx, calls, n, d)
 }
 
@@ -172,7 +174,9 @@ func appendsToKeys(a *adapter) {
 }
 
 func ignoresContext(a *adapter) {
-	a.interceptCalls(func(_ context.Context, call core.Call, next evalFunc) (any, error) { return next(a.lifetime, call) })
+	a.interceptCalls(func(_ context.Context, call core.Call, next evalFunc) (any, error) {
+		return next(a.lifetime, call)
+	})
 	a.subscribe = func(_ context.Context, channel string, ready func(), deliver func(string)) error {
 		return a.correct.Subscribe(a.lifetime, channel, ready, deliver)
 	}

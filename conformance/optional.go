@@ -165,7 +165,7 @@ func testBrokenPipeline(e *env) {
 	for _, pipeline := range e.requirePipelines(s) {
 		replies, err := pipeline.send(e.ctx, []core.Call{e.script(`return 1`), e.script(`return 2`)})
 		if err == nil {
-			e.Errorf("%s on a connection that the server closed: got the replies %v and no error", pipeline.name, replies)
+			e.Errorf("%s on a connection that the server closed: got %v and no error", pipeline.name, replies)
 		}
 	}
 }
@@ -175,7 +175,8 @@ const tooManyReplicas = 1000
 
 // write returns a call that sets key, and so has to be replicated.
 func write(key string) core.Call {
-	return core.Call{Command: "EVAL", Script: `redis.call('SET', KEYS[1], 1, 'EX', 60); return 1`, Keys: []string{key}}
+	const source = `redis.call('SET', KEYS[1], 1, 'EX', 60); return 1`
+	return core.Call{Command: "EVAL", Script: source, Keys: []string{key}}
 }
 
 func testWaitUsesTheSameConnection(e *env) {
@@ -203,7 +204,8 @@ func testWaitCountsReplicas(e *env) {
 	s := e.connect()
 	waiter := implements[core.ReplicaWaiter](e, s)
 
-	_, acknowledged, err := waiter.PipelineAndWait(e.ctx, []core.Call{write(e.key("k"))}, tooManyReplicas, time.Millisecond)
+	calls := []core.Call{write(e.key("k"))}
+	_, acknowledged, err := waiter.PipelineAndWait(e.ctx, calls, tooManyReplicas, time.Millisecond)
 	e.must(err, "PipelineAndWait with too few replicas")
 	if replicas := len(e.replicaOffsets(s, e.key("k"))); acknowledged > replicas {
 		e.Fatalf("PipelineAndWait reported %d acknowledgements, but the server has %d replicas", acknowledged, replicas)

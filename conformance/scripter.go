@@ -224,7 +224,8 @@ func testNetworkErrors(e *env) {
 	p.EndAt(true)
 	for _, m := range methodsOf(s) {
 		_, err := m.send(e.ctx, e.script(`return 1`))
-		isNetworkError := errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) || errors.As(err, new(*net.OpError))
+		isEOF := errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF)
+		isNetworkError := isEOF || errors.As(err, new(*net.OpError))
 		if !isNetworkError || errors.Is(err, core.ErrClosed) {
 			e.Errorf("%s on a connection that the server closed: got %v, want io.EOF or a *net.OpError in the "+
 				"chain, and no core.ErrClosed", m.name, err)

@@ -1,60 +1,44 @@
-// Package goredis binds a go-redis v9 client to redlatch.
+// Package goredis is the adapter for go-redis, version 9.7.3 and later.
 //
-//	node := goredis.New(redis.NewClient(&redis.Options{Addr: "localhost:6379", ContextTimeoutEnabled: true}))
+//	locks, err := redlatch.New(nil, goredis.New(client))
 //
-// # Deployments
+// The locks can share a client with the rest of the program, and need no particular options.
 //
-//   - Standalone: redis.NewClient.
-//   - Sentinel: redis.NewFailoverClient and redis.NewFailoverClusterClient, the
-//     latter also with RouteByLatency or RouteRandomly: scripts go to the master.
-//     ReplicaOnly cannot serve: replicas answer READONLY.
-//   - Cluster: redis.NewClusterClient. Check rejects ReadOnly, RouteByLatency and
-//     RouteRandomly: they put connections into READONLY mode, in which a node that
-//     a failover has made a replica runs a script on its old data instead of
-//     redirecting it. Use a second client for reads from replicas.
-//   - Not redis.NewRing, nor redis.NewMultiDBClient: they move a name to another database
-//     as soon as its own does not answer, and two processes may see that differently. Check
-//     rejects them, and every type that it does not know: [Client] says how a type
-//     of your own around a client tells what is underneath.
+// # Supported clients
 //
-// # Timeouts
+// Use a client from redis.NewClient, redis.NewClusterClient, redis.NewFailoverClient or
+// redis.NewFailoverClusterClient. redlatch.New rejects clients that could give a lock to two holders:
 //
-// Set ContextTimeoutEnabled: then a call is back by its context's deadline, and redlatch's callers
-// make their calls themselves, which costs half. Without it go-redis looks at a context only between
-// attempts: a call whose context has ended comes back after ReadTimeout (by
-// default 5 s) and occupies a pooled connection until then. redlatch does not wait
-// for it. A cancellation without a deadline always takes until ReadTimeout. PoolSize has to
-// serve the application and one call per lock that is being acquired, extended or
-// released at the same time.
+//   - A Ring, or any other type that may move a key to another server. See [Client] for wrappers.
+//   - A client for Redis Cluster with ReadOnly, RouteByLatency or RouteRandomly. After a failover, the old
+//     primary would keep running its scripts. Use a second client to read from replicas.
 //
-// # Broken connections
+// # Connections that a gateway drops
 //
-// By default go-redis sends a command again when the connection broke before the
-// reply, or answered READONLY (MaxRetries 3). That is safe with redlatch's scripts. A
-// Scripter goes on so with as many connections as are idle in the pool: with TLS, and on
-// Windows, go-redis does not see that a server has closed them. A call on a closed client
-// is core.ErrClosed.
+// A NAT gateway or load balancer may drop idle connections without closing them. Extensions then try about
+// five pooled connections per second, so a lease with the default Expiry is at risk if more than about 50 are
+// idle. Set ConnMaxIdleTime below the gateway's idle timeout; its default is 30 minutes.
 //
-// A gateway may drop idle connections without telling either side. Then one call times out, and
-// before the next one all idle connections are closed, in the pool for pipelines too: each is
-// given a PING that cannot be written, which hooks see as an error.
+// # Retries
 //
-// A call waits for a free connection if PoolSize limits them. MaxActiveConns refuses it instead, and the adapter asks
-// again after growing pauses: with many callers locks are slow, and may fail.
+// Before version 9.19, go-redis sends a pipeline again if its connection breaks, or if its first command gets
+// an error such as TRYAGAIN. That is safe, but a release that runs twice finds the lock gone, and reports
+// ErrLost although the lock was held throughout. To avoid that, upgrade, or set MaxRetries to -1 on a client
+// that is not a cluster client. Later versions let the adapter turn retries off for its own commands.
 //
-// # Details
+// # Options.MinReplicas
 //
-// Calls that meet at a server go as one pipeline, which hooks see as such.
+// ReadTimeout must be longer than a quarter of Options.Timeout, as it is by default. Otherwise, replicas that
+// lag are reported as a timeout instead of NOREPLICAS.
 //
-// Hooks see keys and arguments as strings. In place of a script's source they print
-// "<script ...>" with the sum that EVALSHA names the script by. On the first use of a
-// script at a server the EVALSHA before that is answered with NOSCRIPT, which a tracer
-// shows as an error.
+// With a cluster client, calls that wait for replicas go directly to the primary's own client, so they pass
+// only through hooks that were added with OnNewNode. A hook that rewrites keys is detected and reported as
+// ErrInvalid. Such calls do not follow redirects: just after a failover or a slot migration they fail with a
+// temporary error, until the client has reloaded its slot map.
 //
-// Errors name the client's address, of a cluster client its seeds; a Sentinel
-// client does not tell its own, and "FailoverClient" stands there.
+// # Hooks
 //
-// Each subscription has a connection of its own outside the pool's limit. Silent
-// for five seconds, it is given up: every two seconds a PING makes the server
-// speak. A user whose ACL forbids PING is fine, since the refusal is an answer.
+// Every call reaches hooks as a pipeline, without the values of any caller's context. Its commands embed a
+// *redis.Cmd, so use the methods of redis.Cmder instead of a type assertion. The first call of each script on
+// a server fails with NOSCRIPT, which a tracer shows as an error.
 package goredis

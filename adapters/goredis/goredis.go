@@ -104,7 +104,9 @@ func (s *Scripter) PipelineAndWait(
 }
 
 // execute sends the calls, followed by wait unless it is nil.
-func (s *Scripter) execute(ctx context.Context, pipe redis.Pipeliner, calls []core.Call, wait redis.Cmder) ([]any, error) {
+func (s *Scripter) execute(
+	ctx context.Context, pipe redis.Pipeliner, calls []core.Call, wait redis.Cmder,
+) ([]any, error) {
 	cmds := make([]scriptCmd, len(calls))
 	for i, call := range calls {
 		cmds[i] = newCmd(ctx, call)
@@ -215,8 +217,9 @@ func (s *Scripter) Check() error {
 		}
 		return nil
 	default:
-		return fmt.Errorf("a %T may move a key to another server, which would allow two holders; use a *redis.Client or "+
-			"a *redis.ClusterClient, or add the method Unwrap() redis.UniversalClient to your wrapper", c)
+		return fmt.Errorf("a %T may move a key to another server, which would allow two holders; "+
+			"use a *redis.Client or a *redis.ClusterClient, "+
+			"or add the method Unwrap() redis.UniversalClient to your wrapper", c)
 	}
 }
 

@@ -200,7 +200,8 @@ func TestRouteNeverLoadsTheSlotMap(t *testing.T) {
 
 func TestRedirectBeforeWaitIsTemporaryAndReloadsTheSlotMap(t *testing.T) {
 	client, loads := newCountingClient(t)
-	moved := core.Call{Command: "EVAL", Script: "return redis.error_reply('MOVED 1 127.0.0.1:1')", Keys: []string{"k"}}
+	const source = "return redis.error_reply('MOVED 1 127.0.0.1:1')"
+	moved := core.Call{Command: "EVAL", Script: source, Keys: []string{"k"}}
 	replies, _, err := goredis.New(client).PipelineAndWait(ctx, []core.Call{moved}, 0, time.Second)
 	if err != nil {
 		t.Fatal(err)
@@ -217,15 +218,17 @@ func TestRedirectBeforeWaitIsTemporaryAndReloadsTheSlotMap(t *testing.T) {
 }
 
 func TestLostReplyToReleaseIsNotALostLease(t *testing.T) {
-	if _, ok := any(&redis.Cmd{}).(interface{ NoRetry() bool }); !ok {
-		t.Skip("this version of go-redis always retries")
-	}
 	p, err := proxy.Start(conformance.Addrs(t)[0])
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(p.Close)
-	mutex := newMutex(t, closeAfter(t, redis.NewClient(&redis.Options{Addr: p.Addr()})), nil)
+
+	opts := &redis.Options{Addr: p.Addr()}
+	if _, canOptOut := any(&redis.Cmd{}).(interface{ NoRetry() bool }); !canOptOut {
+		opts.MaxRetries = -1 // as the documentation recommends for older versions
+	}
+	mutex := newMutex(t, closeAfter(t, redis.NewClient(opts)), nil)
 
 	for _, dropReply := range []bool{false, true} { // the first round caches the scripts
 		lease, err := mutex.Lock(ctx)
@@ -249,7 +252,8 @@ func TestHooksPrintADigestInPlaceOfTheSource(t *testing.T) {
 	client.AddHook(pipelineHook(func(cmds []redis.Cmder) error { return errors.New(cmds[0].String()) }))
 
 	_, err := goredis.New(client).Eval(ctx, "return 1", []string{"k"}, nil)
-	if want := "<script e0e1f9fabfc9d4800c877a703b823ac0578ff8db>"; err == nil || !strings.Contains(err.Error(), want) {
+	const want = "<script e0e1f9fabfc9d4800c877a703b823ac0578ff8db>"
+	if err == nil || !strings.Contains(err.Error(), want) {
 		t.Errorf("the hook saw %q, want %s", err, want)
 	}
 }

@@ -1,64 +1,31 @@
-// Package redigo binds a redigo connection pool to redlatch.
+// Package redigo is the adapter for redigo, version 1.8.9 and later.
 //
-//	pool := &redis.Pool{
-//		MaxIdle: 16, MaxActive: 64, Wait: true, IdleTimeout: 4 * time.Minute,
-//		DialContext: func(ctx context.Context) (redis.Conn, error) {
-//			return redis.DialContext(ctx, "tcp", "localhost:6379",
-//				redis.DialConnectTimeout(2*time.Second),
-//				redis.DialReadTimeout(2*time.Second),
-//				redis.DialWriteTimeout(2*time.Second))
-//		},
-//	}
-//	node := redigo.New(pool)
+//	locks, err := redlatch.New(nil, redigo.New(pool))
 //
-// # Deployments
+// The locks can share a pool with the rest of the program. Set MaxIdle, or redigo opens a connection for every
+// call. The adapter applies its own read timeout, and dials subscriptions outside the pool.
 //
-//   - Standalone.
-//   - Sentinel, if DialContext asks the sentinels for the master each time.
-//   - Not Cluster: redigo does not follow redirections, so a name of another node
-//     fails with the server's MOVED error. Use goredis or rueidis.
+// redigo does not follow redirects, so it does not work with Redis Cluster. For Sentinel, the pool's dial
+// function must look up the primary each time.
 //
-// # Timeouts
+// # Failovers
 //
-// Set DialContext and all three timeouts. Pool.Dial does not see contexts, so a
-// call that has to connect takes up to the connect timeout, by default 30 s.
-// Reads and writes have no timeout by default: a call to a server that hangs then
-// ends only with its context. With MaxActive set, set Wait too. Without it a call that
-// finds all connections in use asks for one every few milliseconds, until its context
-// ends: callers are served later, in no order, and if there are many some of them fail.
+// When another server becomes the primary, redigo keeps its connections to the old one, and locks fail with
+// READONLY for as long as those stay in the pool. If Sentinel or a DNS name can move the primary, do one of
+// these:
 //
-// With DialContext set, and TestOnBorrow not, which sees no context either, a call is back by its
-// context's deadline, and when the context is cancelled a second or more before. Then redlatch's callers make their calls
-// themselves, which costs half; calls that meet go as one pipeline.
+//   - Set TestOnBorrow to a function that sends ROLE and rejects a connection to a replica. No call fails,
+//     but each takes another round trip.
+//   - Set MaxConnLifetime, for example to 10 s. Calls fail for up to that long, so it must be well below
+//     Options.Expiry.
 //
-// A connection whose call was cut short is closed and not put back. Connections
-// that DialContext wraps must implement redis.ConnWithContext. Without redis.ConnWithTimeout
-// there are no subscriptions, and waiters poll.
+// # Connections that a gateway drops
 //
-// # Broken connections
+// A NAT gateway or load balancer may drop idle connections without closing them. Extensions then try about
+// five pooled connections per second, so a lease with the default Expiry is at risk if more than about 50 are
+// idle. Set IdleTimeout below the gateway's idle timeout. In addition:
 //
-// redigo finds out that the server has closed a pooled connection only when a command
-// has failed on it. A Scripter then sends the call again, over as many connections as
-// were idle and one more, until its context ends; redlatch's scripts are safe to run
-// twice. A connection that answers READONLY is closed, and its call sent again alike: behind
-// an address that has moved, new connections reach the new primary.
-//
-// A gateway may drop idle connections without telling either side. Then one call times out, and
-// before the next one all idle connections of the pool are closed. With TestOnBorrow, which may ask
-// such connections for as long as DialReadTimeout, a call that has waited for the pool for half of its
-// time gets a new connection outside the pool, unless MaxActive is reached.
-//
-// A call on a closed pool is core.ErrClosed. Subscriptions outlive the pool, as they do not
-// come from it.
-//
-// A pool does not know where it dials. [NewAt] is told, so that errors can name it.
-//
-// # Subscriptions
-//
-// Each subscription has a connection of its own from the pool's dial function,
-// outside MaxActive. Silent for five seconds, it is given up: every two seconds a
-// PING makes the server speak. A user whose ACL forbids PING is fine, since the
-// refusal is an answer.
-//
-// Commands go out as strings, which redis.NewLoggingConn prints quoted.
+//   - If you set TestOnBorrow, dial with DialReadTimeout. Otherwise the test waits forever on a dropped
+//     connection.
+//   - If you set MaxActive, allow at least four connections. With only one, an extension cannot try another.
 package redigo

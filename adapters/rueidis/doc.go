@@ -1,59 +1,32 @@
-// Package rueidis binds a rueidis client to redlatch.
+// Package rueidis is the adapter for github.com/redis/rueidis. Its go.mod names the oldest supported version.
 //
-// The client's module is github.com/redis/rueidis. The module once published as
-// github.com/rueian/rueidis moved there, and the old path is no longer served.
+//	locks, err := redlatch.New(nil, adapter.New(client)) // this package, imported as adapter
 //
-//	client, err := rueidis.NewClient(rueidis.ClientOption{
-//		InitAddress:      []string{"localhost:6379"},
-//		AlwaysPipelining: true, // calls share a connection
-//	})
-//	node := adapter.New(client) // this package, imported under another name
+// The locks can share a client with the rest of the program, and need no particular options. Standalone
+// servers, Sentinel and Redis Cluster all work.
 //
-// # Deployments
+// Scripts must reach the primary, which the adapter cannot check. Do not use a client with ReplicaOnly, or with
+// a SendToReplicas function that accepts commands that are not read-only.
 //
-//   - Standalone, Sentinel (set Sentinel.TopologyRefreshInterval: without it a
-//     missed event leaves the client on the old master) and Cluster.
-//   - Not with ReplicaOnly: replicas refuse to write. A client does not show its
-//     options, so Check cannot reject it.
-//   - SendToReplicas must return false for EVALSHA and EVAL, as
-//     cmd.IsReadOnly() does.
+// # Connections that a gateway drops
 //
-// # Timeouts
+// A NAT gateway or load balancer may drop connections without closing them. The client keeps sending on such a
+// connection until ConnWriteTimeout has passed, which takes about 11 s by default. A lease with the default
+// Expiry survives that. For a shorter Expiry, set ConnWriteTimeout to a third of it or less.
 //
-// A call returns when its context ends, whatever the client does. A goroutine may wait for the client a little longer:
-// for up to Dialer.Timeout while it connects, and with DisableAutoPipelining for up to ConnWriteTimeout, by default
-// 10 s. The client is not told the deadline, since it would close the connection when that passes, and end all other
-// calls there.
+// # Failovers
 //
-// # Broken connections
+// The client follows the failovers of Sentinel and Redis Cluster. But if a DNS name or a proxy moves to a new
+// primary, it keeps its connections to the old one, and locks fail with READONLY. Set ConnLifetime, which was
+// added in version 1.0.60, for example to 10 s. Calls fail for up to that long, so it must be well below
+// Options.Expiry.
 //
-// rueidis sends only read-only commands twice when a connection breaks, and no script
-// is one. A Scripter sends such a call again, over up to four connections of the
-// blocking pool, which counts for BlockingPoolSize; redlatch's scripts are safe to run twice.
+// With DisableRetry, a failover can look like a closed client, which ends waiting calls with ErrClosed.
 //
-// It does the same where a connection answers READONLY, which behind an address that has
-// moved goes on for ever: rueidis keeps its connections to the old primary. Locks are
-// had meanwhile, at the price of a new connection for each call, but the application's own
-// writes fail. Set ConnLifetime (10 s, say), which brings the shared connections over to the
-// new primary.
+// # Dedicated connections
 //
-// A gateway may drop connections without telling either side. rueidis gives a silent one up after
-// ConnWriteTimeout, by default 10 s. A call that has no answer after a second, while no other call has
-// one either, is sent again over a new connection of the blocking pool. So are all others until the
-// shared connections answer.
-//
-// A call on a closed client is core.ErrClosed, unless the client has ever failed to connect:
-// rueidis then returns the last such failure, also once it is closed.
-//
-// Client-side caching may be on or off; scripts do not use it. Hooks see all words of a
-// command as strings, on its first use the source of a script among them. Errors name
-// the addresses of Client.Nodes.
-//
-// # Subscriptions
-//
-// Each subscription takes one dedicated connection, which counts for
-// BlockingPoolSize; in RESP2 the client makes a second one for it. When none is
-// left, Subscribe waits for one without regard to its context. Silent for five
-// seconds, a subscription is given up: it is asked for again every two seconds,
-// which needs no permission beyond SUBSCRIBE.
+// A subscription takes a connection from the blocking pool, and so does each batch of calls that waits for
+// replicas (Options.MinReplicas). On Redis Cluster, each such call is its own batch, and does not follow
+// redirects: just after a failover or a slot migration it fails with a temporary error, until the client has
+// reloaded its slot map.
 package rueidis

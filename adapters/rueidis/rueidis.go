@@ -82,11 +82,11 @@ func (s *Scripter) PipelineAndWait(
 func (s *Scripter) commands(calls []core.Call) []rueidis.Completed {
 	cmds := make([]rueidis.Completed, len(calls))
 	for i, call := range calls {
-		numKeys := int64(len(call.Keys))
+		build, numKeys := s.client.B(), int64(len(call.Keys))
 		if call.Command == "EVAL" {
-			cmds[i] = s.client.B().Eval().Script(call.Script).Numkeys(numKeys).Key(call.Keys...).Arg(call.Args...).Build()
+			cmds[i] = build.Eval().Script(call.Script).Numkeys(numKeys).Key(call.Keys...).Arg(call.Args...).Build()
 		} else {
-			cmds[i] = s.client.B().Evalsha().Sha1(call.Script).Numkeys(numKeys).Key(call.Keys...).Arg(call.Args...).Build()
+			cmds[i] = build.Evalsha().Sha1(call.Script).Numkeys(numKeys).Key(call.Keys...).Arg(call.Args...).Build()
 		}
 	}
 	return cmds

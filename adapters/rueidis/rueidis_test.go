@@ -50,7 +50,9 @@ func TestConnectionClosedByAFailoverIsNotAClosedClient(t *testing.T) {
 func TestWrongPasswordIsAPermanentFailure(t *testing.T) {
 	var credentials rueidis.AuthCredentials
 	client := newClient(t, conformance.Addrs(t)[0], rueidis.ClientOption{
-		AuthCredentialsFn: func(rueidis.AuthCredentialsContext) (rueidis.AuthCredentials, error) { return credentials, nil },
+		AuthCredentialsFn: func(rueidis.AuthCredentialsContext) (rueidis.AuthCredentials, error) {
+			return credentials, nil
+		},
 	})
 	credentials = rueidis.AuthCredentials{Username: "unknown", Password: "wrong"}
 

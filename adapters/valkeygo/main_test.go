@@ -3,6 +3,7 @@
 package valkeygo_test
 
 import (
+	"context"
 	"os"
 	"testing"
 
@@ -10,3 +11,7 @@ import (
 )
 
 func TestMain(m *testing.M) { os.Exit(leaktest.Check(m.Run())) }
+
+// writeReport is the example's work. Because it is in another file, documentation sites do not offer to run
+// the example.
+func writeReport(context.Context) error { return nil }

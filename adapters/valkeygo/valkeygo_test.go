@@ -52,7 +52,9 @@ func TestConnectionClosedByAFailoverIsNotAClosedClient(t *testing.T) {
 func TestWrongPasswordIsAPermanentFailure(t *testing.T) {
 	var credentials valkey.AuthCredentials
 	client := newClient(t, conformance.Addrs(t)[0], valkey.ClientOption{
-		AuthCredentialsFn: func(valkey.AuthCredentialsContext) (valkey.AuthCredentials, error) { return credentials, nil },
+		AuthCredentialsFn: func(valkey.AuthCredentialsContext) (valkey.AuthCredentials, error) {
+			return credentials, nil
+		},
 	})
 	credentials = valkey.AuthCredentials{Username: "unknown", Password: "wrong"}
 

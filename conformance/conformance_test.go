@@ -1,0 +1,101 @@
+package conformance
+
+import (
+	"context"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/redlatch/redlatch"
+	"github.com/redlatch/redlatch/core"
+)
+
+func TestInvalidArgumentsFailTheTest(t *testing.T) {
+	addrs := []string{"127.0.0.1:1"}
+	suites := map[string]suite{
+		"no addresses": {},
+		"not a case":   {addrs: addrs, opts: Options{Waive: map[string]string{"Scripter/Typo": "a reason"}}},
+		"no reason":    {addrs: addrs, opts: Options{Waive: map[string]string{"Scripter/NoScript": ""}}},
+	}
+	for want, s := range suites {
+		if output := capture(t, s.validate); !strings.Contains(output, want) {
+			t.Errorf("got the output %q, want a failure that contains %q", output, want)
+		}
+	}
+}
+
+func TestWaivedCasesDoNotRun(t *testing.T) {
+	opts := &Options{Waive: map[string]string{}}
+	for _, c := range allCases {
+		opts.Waive[c.name] = "a reason"
+	}
+	Run(t, []string{"127.0.0.1:1"}, func(t *testing.T, _ string) core.Scripter {
+		t.Fatal("a waived case has called dial")
+		return nil
+	}, opts)
+}
+
+// This is the one sentence of the contract that core has to keep, and that no adapter can break.
+func TestPanicOfAnAdapterIsTheCallsError(t *testing.T) {
+	a := newAdapter(t, "127.0.0.1:1")
+	a.interceptCalls(func(context.Context, core.Call, evalFunc) (any, error) { panic("a bug in the client") })
+	locks, err := redlatch.New(nil, a)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer locks.Close()
+
+	if err := locks.Ping(context.Background()); err == nil || !strings.Contains(err.Error(), "a bug in the client") {
+		t.Errorf("Ping() = %v, want the panic's message", err)
+	}
+}
+
+func TestReadmeListsEveryCase(t *testing.T) {
+	readme := readFile(t, "README.md")
+	for _, c := range allCases {
+		group, name, _ := strings.Cut(c.name, "/")
+		if !regexp.MustCompile("(?m)^\\| `" + group + "` .*`" + name + "`").MatchString(readme) {
+			t.Errorf("README.md does not list %s", c.name)
+		}
+	}
+}
+
+func TestCodeInTheDocsIsCompiled(t *testing.T) {
+	sources := map[string]string{
+		"../docs/adapters.md": "internal/example/*.go",
+		"../docs/clients.md":  "../adapters/*/example_test.go",
+	}
+	unindent := strings.NewReplacer("\t", "").Replace
+
+	for doc, pattern := range sources {
+		files, _ := filepath.Glob(pattern)
+		if len(files) == 0 {
+			continue // a download of this module does not include the adapters
+		}
+		var source string
+		for _, file := range files {
+			source += unindent(readFile(t, file))
+		}
+
+		blocks := regexp.MustCompile("(?s)```go\n(.*?)```").FindAllStringSubmatch(readFile(t, doc), -1)
+		if len(blocks) == 0 {
+			t.Errorf("%s has no code", doc)
+		}
+		for _, block := range blocks {
+			if !strings.Contains(source, unindent(block[1])) {
+				t.Errorf("this code in %s is not in %s:\n%s", doc, pattern, block[1])
+			}
+		}
+	}
+}
+
+func readFile(t *testing.T, name string) string {
+	t.Helper()
+	data, err := os.ReadFile(name)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return string(data)
+}
