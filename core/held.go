@@ -180,6 +180,7 @@ func (h *heldLock) checkDeadlineLocked() Instant {
 
 	if now.Before(h.deadline) {
 		err := fmt.Errorf("%w: the machine was suspended past the deadline, or its clock was set forward", ErrLost)
+		h.deadline = now.add(now.until(h.deadline)) // or setting the clock back would make the lease seem valid again
 		h.loseLocked(observe.Clock, err, now)
 	} else {
 		err := fmt.Errorf("%w: no extension was confirmed before the deadline", ErrLost)

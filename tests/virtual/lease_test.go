@@ -170,6 +170,21 @@ func TestSettingTheWallClockBackDoesNotProlongALease(t *testing.T) {
 	})
 }
 
+func TestSettingTheWallClockBackDoesNotReviveADeadline(t *testing.T) {
+	run(t, 1, func(w *world) {
+		p := w.newProcess()
+		lease := w.lock(p.mutex())
+		p.machine.Step(time.Hour)
+		w.awaitEnd(lease)
+		p.machine.Step(-time.Hour)
+
+		w.lock(w.newProcess().mutex())
+		if left := time.Until(lease.ValidUntil()); left > 0 {
+			w.Errorf("another process has the lock, but the lost lease claims to be valid for %v", left)
+		}
+	})
+}
+
 func TestContextsEndBeforeTheReleaseIsSent(t *testing.T) {
 	runAllKinds(t, func(w *world, k kind) {
 		p := w.newProcess()
