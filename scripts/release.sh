@@ -105,7 +105,7 @@ commit_release() {
 # Checks that each module's imports and checksums resolve from the final tags.
 verify_release() {
 	local dir
-	rm -rf "$GOMODCACHE"/{cache/vcs,cache/download/"$root_module","$root_module","$root_module"@*}
+	rm -rf "${GOMODCACHE:?}"/{cache/vcs,cache/download/"$root_module","$root_module","$root_module"@*}
 	for dir in $(published_modules); do
 		(cd "$dir" && go list -test -deps ./...) &>"$work/log" || fail "$dir is broken: $(cat "$work/log")"
 		echo "verified $(module_path "$dir")@$version"

@@ -71,7 +71,7 @@ done
 for package in cache/archives/*.deb; do
 	dpkg --fsys-tarfile "$package" | tar -x -C root --keep-directory-symlink --exclude=./usr/share
 done
-mkdir -p -m 777 root/data root/tmp
+mkdir -m 777 root/data
 
 # Debian ships one program, which acts as the server when it is called by that name.
 ln -s "$server-check-rdb" "root/usr/bin/$server-server"

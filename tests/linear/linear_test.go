@@ -23,7 +23,7 @@ import (
 	"github.com/redlatch/redlatch/tests/leaks"
 )
 
-func TestMain(m *testing.M) { os.Exit(leaks.Check(redistest.Main(m))) }
+func TestMain(m *testing.M) { os.Exit(leaks.Check(m.Run())) }
 
 const (
 	minTTL, maxTTL = 10 * time.Millisecond, 40 * time.Millisecond

@@ -30,7 +30,7 @@ func TestMain(m *testing.M) {
 
 	// The tests mostly wait, so run more of them than there are processors. The command line overrides this.
 	_ = flag.Set("test.parallel", "6")
-	os.Exit(leaks.Check(redistest.Main(m)))
+	os.Exit(leaks.Check(m.Run()))
 }
 
 // waitLimit bounds every wait for something that should take a few seconds at most.

@@ -66,7 +66,7 @@ func startTwemproxy(t *testing.T, s *server) endpoint {
 	t.Helper()
 	path, err := exec.LookPath("nutcracker")
 	if err != nil {
-		redistest.LeaveOut(t, "twemproxy (nutcracker) is not installed")
+		redistest.Skipf(t, "twemproxy (nutcracker) is not installed")
 	}
 
 	port, configFile := freePort(t), filepath.Join(t.TempDir(), "twemproxy.yml")

@@ -62,7 +62,7 @@ func Main(m *testing.M, parallel int) int {
 		}
 	}
 	redis.SetLogger(silent{}) // it reports each connection that a test breaks
-	code := redistest.Main(m)
+	code := m.Run()
 	for _, three := range trios {
 		if three.group == nil {
 			continue
