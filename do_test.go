@@ -53,7 +53,8 @@ func TestDoReportsALossThatTheFunctionIgnores(t *testing.T) {
 func TestDoKeepsTheLockAfterItsContextEnds(t *testing.T) {
 	fake.Run(t, func(t *testing.T) {
 		node := fake.NewNode()
-		err := redlatch.Do(fake.Timeout(t, time.Second), newProvider(t, node).Mutex("m"), func(ctx context.Context) error {
+		m := newProvider(t, node).Mutex("m")
+		err := redlatch.Do(fake.Timeout(t, time.Second), m, func(ctx context.Context) error {
 			time.Sleep(time.Minute)
 			want.ErrorIs(t, ctx.Err(), context.DeadlineExceeded)
 			return nil

@@ -45,7 +45,8 @@ func TestLockAllTakesFreeLocksInOneRoundTrip(t *testing.T) {
 		node := fake.NewNode()
 		node.On("acquire", fake.After(10*ms, fake.Grant(7)))
 		locks := newProvider(t, node)
-		lease, err := redlatch.LockAll(t.Context(), locks.Mutex("b"), locks.Mutex("a"), locks.RWMutex("a"), locks.Mutex("b"))
+		a, b := locks.Mutex("a"), locks.Mutex("b")
+		lease, err := redlatch.LockAll(t.Context(), b, a, locks.RWMutex("a"), b)
 		want.NoError(t, err)
 
 		want.Equal(t, "attempts", node.Millis("acquire"), []int{0, 0, 0})
@@ -116,7 +117,8 @@ func TestLockAllDoesNotTryALockWithAMinimumHoldEarly(t *testing.T) {
 		node := fake.NewMutexNode()
 		locks := newProvider(t, node)
 		fake.Lock(t, locks.Mutex("a"))
-		fake.Go(t.Context(), lockAll(locks.Mutex("a"), redlatch.WaitForReady(redlatch.HoldAtLeast(locks.Mutex("b"), ms))))
+		b := redlatch.WaitForReady(redlatch.HoldAtLeast(locks.Mutex("b"), ms))
+		fake.Go(t.Context(), lockAll(locks.Mutex("a"), b))
 		for _, call := range node.Calls("acquire") {
 			want.Equal(t, "key", call.Keys[0], "a")
 		}

@@ -27,7 +27,9 @@ func TestWrappersRejectInvalidDurationsBeforeAcquiring(t *testing.T) {
 	fake.Run(t, func(t *testing.T) {
 		node := fake.NewNode()
 		m := newProvider(t, node).Mutex("m")
-		for _, l := range []redlatch.Locker{redlatch.Within(m, -1), redlatch.HoldAtLeast(m, 0), redlatch.HoldAtMost(m, 0)} {
+		for _, l := range []redlatch.Locker{
+			redlatch.Within(m, -1), redlatch.HoldAtLeast(m, 0), redlatch.HoldAtMost(m, 0),
+		} {
 			want.ErrorIs(t, lockErr(t.Context(), l), redlatch.ErrInvalid)
 		}
 		want.Equal(t, "attempts", node.Count("acquire"), 0)
@@ -80,7 +82,8 @@ func TestLockIsReleasedIfItsMinimumHoldCannotBeStored(t *testing.T) {
 	fake.Run(t, func(t *testing.T) {
 		node := fake.NewNode()
 		node.On("extend", fake.Loading)
-		want.ErrorContains(t, lockErr(t.Context(), redlatch.HoldAtLeast(newProvider(t, node).Mutex("m"), time.Hour)), "LOADING")
+		m := redlatch.HoldAtLeast(newProvider(t, node).Mutex("m"), time.Hour)
+		want.ErrorContains(t, lockErr(t.Context(), m), "LOADING")
 		want.Equal(t, "minimum hold time of the release", node.Last("release").Arg(4), "")
 	})
 }

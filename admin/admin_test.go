@@ -132,7 +132,10 @@ func TestInspectSharedLocks(t *testing.T) {
 		state, err := admin.Inspect(t.Context(), redlock.NewRWMutex(client, "m"))
 		want.NoError(t, err)
 		want.Equal(t, "readers", state.Holders, []admin.Holder{
-			{ID: "read:" + aliceID, Label: "alice", Shared: true, Slot: -1, Until: fromNow(1000), Nodes: 1, HasQuorum: true},
+			{
+				ID: "read:" + aliceID, Label: "alice", Shared: true, Slot: -1, Until: fromNow(1000),
+				Nodes: 1, HasQuorum: true,
+			},
 		})
 
 		nodes[0].On("inspect", report(7, 5, []any{[]any{aliceID, 1000, 2, 1}, []any{bobID, 1000, 0, 2}}, []any{}))
@@ -151,7 +154,8 @@ func TestRequestReleaseReachesTheHoldersClient(t *testing.T) {
 	fake.Run(t, func(t *testing.T) {
 		client, nodes := newClient(t, holds(aliceID, 1, 1000))
 		want.NoError(t, admin.RequestRelease(t.Context(), redlock.NewMutex(client, "m")))
-		want.Equal(t, "message", nodes[0].Last("publish").Args, []string{"redlatch:aaaaaaaaaaaaaaaa", "request " + aliceID})
+		want.Equal(t, "message", nodes[0].Last("publish").Args,
+			[]string{"redlatch:aaaaaaaaaaaaaaaa", "request " + aliceID})
 	})
 }
 

@@ -91,7 +91,8 @@ func TestErrorsOfLock(t *testing.T) {
 			for _, sentinel := range sentinels {
 				want.Equal(t, "wraps "+sentinel.Error(), errors.Is(err, sentinel), slices.Contains(tt.wraps, sentinel))
 			}
-			want.Equal(t, "wraps a NodeError", errors.As(err, new(*core.NodeError)), strings.Contains(tt.message, node0))
+			namesNode := strings.Contains(tt.message, node0)
+			want.Equal(t, "wraps a NodeError", errors.As(err, new(*core.NodeError)), namesNode)
 			want.Equal(t, "events", events.Summary(observe.NotAcquired), []string{"not acquired: " + string(tt.reason)})
 		})
 	}

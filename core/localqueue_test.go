@@ -89,12 +89,13 @@ func TestNextCallerInheritsTheAttemptOfOneThatGivesUp(t *testing.T) {
 	fake.Run(t, func(t *testing.T) {
 		node := fake.NewNode()
 		node.On("acquire", fake.After(50*ms, grant), grant)
-		m := newMutex(t, nil, node)
+		m := newMutex(t, nil, node.Basic())
 		impatient, patient := fake.Go(fake.Timeout(t, 10*ms), m.Lock), fake.Go(t.Context(), m.Lock)
 
 		want.ErrorIs(t, impatient.Err(), context.DeadlineExceeded)
 		want.Equal(t, "time of the failure", fake.Now(), 10*ms)
 		patient.Lease(t)
+		want.Equal(t, "time of the grant", fake.Now(), 50*ms)
 		want.Equal(t, "waiters", waitersOn(node), 1)
 		want.Equal(t, "releases", node.Count("release"), 0)
 	})
@@ -162,7 +163,8 @@ func TestWaitingEvents(t *testing.T) {
 			t.Fatalf("events = %+v, want Waiting, Moved twice, and Acquired", got)
 		}
 		want.Equal(t, "positions", []int{got[1].Position, got[2].Position}, []int{3, 1})
-		want.Equal(t, "Took and Waited", []time.Duration{got[3].Took, got[3].Waited}, []time.Duration{310 * ms, 300 * ms})
+		want.Equal(t, "Took", got[3].Took, 310*ms)
+		want.Equal(t, "Waited", got[3].Waited, 300*ms)
 	})
 }
 
@@ -185,7 +187,7 @@ func TestConcurrentCallersExcludeEachOther(t *testing.T) {
 					previous := lastToken.Swap(lease.Token())
 					time.Sleep(ms)
 					if previous >= lease.Token() || lastToken.Load() != lease.Token() {
-						t.Errorf("token %d followed %d, and then %d held the lock", lease.Token(), previous, lastToken.Load())
+						t.Errorf("tokens before, of and after a lease: %d %d %d", previous, lease.Token(), lastToken.Load())
 					}
 					want.Equal(t, "Release", lease.Release(t.Context()), nil)
 				}
@@ -198,5 +200,34 @@ func TestConcurrentCallersExcludeEachOther(t *testing.T) {
 		}
 		fake.Sleep(0)
 		want.NoError(t, tryLockErr(t, mutexes[0])) // no abandoned attempt has kept the lock
+	})
+}
+
+// A pausingAlgorithm takes a second to return from each attempt, as if its goroutine had been preempted.
+type pausingAlgorithm struct{ core.Algorithm }
+
+type pausingWaiter struct{ core.Waiter }
+
+func (a pausingAlgorithm) NewWaiter(r *core.Resource) core.Waiter {
+	return pausingWaiter{a.Algorithm.NewWaiter(r)}
+}
+
+func (w pausingWaiter) Attempt(ctx context.Context, tokens int) (core.Acquired, error) {
+	defer time.Sleep(time.Second)
+	return w.Waiter.Attempt(ctx, tokens)
+}
+
+func TestLockIsReleasedIfItsLastCallerLeftAsItWasAcquired(t *testing.T) {
+	fake.Run(t, func(t *testing.T) {
+		node := fake.NewNode()
+		node.On("acquire", fake.Queue(1), grant)
+		spec := redlock.MutexSpec()
+		spec.Algorithm = pausingAlgorithm{spec.Algorithm}
+
+		_, err := fake.NewClient(t, nil, node).NewResource(&spec, "m").Lock(fake.Timeout(t, 1500*ms))
+		want.ErrorIs(t, err, context.DeadlineExceeded)
+		fake.Sleep(0)
+		want.Equal(t, "attempts", node.Millis("acquire"), []int{0, 1000})
+		want.Equal(t, "releases", node.Millis("release"), []int{2000})
 	})
 }

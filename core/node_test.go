@@ -4,6 +4,7 @@ package core_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"testing"
 	"time"
@@ -97,6 +98,25 @@ func TestGrantNeedsEnoughReplicas(t *testing.T) {
 	})
 }
 
+type nodeWithoutWait struct{ *fake.Node }
+
+func (n nodeWithoutWait) PipelineAndWait(ctx context.Context, calls []core.Call, _ int, _ time.Duration) (
+	[]any, int, error,
+) {
+	replies, _ := n.Pipeline(ctx, calls)
+	return replies, 0, errors.New("NOPERM this user has no permissions to run the 'wait' command")
+}
+
+func TestGrantIsUndoneIfWaitIsDenied(t *testing.T) {
+	fake.Run(t, func(t *testing.T) {
+		node := fake.NewNode()
+		err := tryLockErr(t, newMutex(t, &core.Options{MinReplicas: 1}, nodeWithoutWait{node}))
+		want.ErrorContains(t, err, "Options.MinReplicas needs the command WAIT")
+		fake.Sleep(0)
+		want.Equal(t, "releases", node.Count("release"), 1)
+	})
+}
+
 func TestExtensionNeedsReplicasButReleaseDoesNot(t *testing.T) {
 	fake.Run(t, func(t *testing.T) {
 		node := fake.NewNode()
@@ -125,7 +145,9 @@ func TestMissingReplicasFailOnlyTheCallsThatNeedThem(t *testing.T) {
 
 		node.SetReplicas(0)
 		acquire := fake.Go(t.Context(), redlock.NewMutex(client, "other").TryLock)
-		release := fake.Go(t.Context(), func(ctx context.Context) (*core.Lease, error) { return nil, lease.Release(ctx) })
+		release := fake.Go(t.Context(), func(ctx context.Context) (*core.Lease, error) {
+			return nil, lease.Release(ctx)
+		})
 		want.NoError(t, resourceOf(m).RequestRelease(t.Context()))
 		want.NoError(t, release.Err())
 		want.ErrorContains(t, acquire.Err(), "NOREPLICAS")

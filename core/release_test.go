@@ -11,6 +11,7 @@ import (
 	"github.com/redlatch/redlatch/internal/fake"
 	"github.com/redlatch/redlatch/internal/want"
 	"github.com/redlatch/redlatch/observe"
+	"github.com/redlatch/redlatch/redlock"
 )
 
 func TestLeaseEndsBeforeItsReleaseIsSent(t *testing.T) {
@@ -130,6 +131,16 @@ func TestReleaseOutlivesItsContext(t *testing.T) {
 	})
 }
 
+func TestReleaseReportsALossEvenIfItsContextHasEnded(t *testing.T) {
+	fake.Run(t, func(t *testing.T) {
+		node := fake.NewNode()
+		node.On("release", fake.After(100*ms, fake.OK))
+		lease := fake.Lock(t, withTTL(t, newMutex(t, nil, node), time.Second))
+		awaitEnd(t, lease)
+		want.ErrorIs(t, lease.Release(fake.Timeout(t, 0)), core.ErrLost)
+	})
+}
+
 func TestFailedAttemptIsReleasedOnlyIfItMayHaveRun(t *testing.T) {
 	for name, tt := range map[string]struct {
 		replies  []fake.Handler
@@ -173,4 +184,20 @@ func TestTryLockFollowsTheReleaseOfACanceledAttempt(t *testing.T) {
 			want.Equal(t, "attempts", node.Millis("acquire"), []int{0, 70})
 		})
 	}
+}
+
+func TestTryLockThatGivesUpBehindAReleaseIsNeverSent(t *testing.T) {
+	fake.Run(t, func(t *testing.T) {
+		node := fake.NewNode()
+		node.On("release", fake.After(100*ms, fake.OK))
+		client := fake.NewClient(t, nil, node)
+		m := redlock.NewMutex(client, "m")
+		_ = fake.Lock(t, m).Release(fake.Timeout(t, 0))
+
+		_, err := m.TryLock(fake.Timeout(t, ms))
+		want.ErrorIs(t, err, context.DeadlineExceeded)
+		want.NoError(t, client.Close())
+		want.Equal(t, "time until nothing is pending", fake.Now(), 100*ms)
+		want.Equal(t, "attempts", node.Count("acquire"), 1)
+	})
 }

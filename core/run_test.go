@@ -61,3 +61,12 @@ func TestRunNeedsAMajority(t *testing.T) {
 		want.ErrorIs(t, err, context.DeadlineExceeded)
 	})
 }
+
+func TestRunWaitsForReplicasOnRequest(t *testing.T) {
+	fake.Run(t, func(t *testing.T) {
+		r := resourceOf(newMutex(t, &core.Options{MinReplicas: 1}, fake.NewNode()))
+		script := r.Spec().Kind.Script("-- custom.lua: a script for tests.")
+		_, err := r.Run(t.Context(), core.RunRequest{Script: script, Replicate: true})
+		want.ErrorContains(t, err, "NOREPLICAS")
+	})
+}

@@ -32,7 +32,7 @@ func TestIDsDoNotRepeat(t *testing.T) {
 }
 
 func TestParseRejectsOtherLibrariesIDs(t *testing.T) {
-	for _, id := range []string{"", client, "c2VjcmV0c2VjcmV0c2VjcmV0==", "host_42_" + client + client, client + client + "0"} {
+	for _, id := range []string{"", client, "dmFsdWU=", "host_42_" + client + client, client + client + "0"} {
 		if _, ok := ids.Parse(id); ok {
 			t.Errorf("Parse(%q) succeeded", id)
 		}
