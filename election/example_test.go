@@ -6,12 +6,8 @@ import (
 	"log"
 	"time"
 
-	"github.com/redlatch/redlatch"
 	"github.com/redlatch/redlatch/election"
 )
-
-// locks stands for the program's provider, which comes from redlatch.New.
-var locks *redlatch.Provider
 
 func ExampleRun() {
 	err := election.Run(context.Background(), locks.Mutex("leader"), func(ctx context.Context) error {

@@ -1,0 +1,9 @@
+package election_test
+
+import (
+	"github.com/redlatch/redlatch"
+)
+
+// The examples take this for granted, because this module has no Redis client. It is in a file of its own,
+// so that pkg.go.dev does not offer to run the examples that use it.
+var locks *redlatch.Provider
