@@ -111,6 +111,9 @@ func TestReleaseCanBeUsedAndKeepsItsAPI(t *testing.T) {
 	}
 	buildProgramWithRelease(t, clone)
 
+	// Comparing the API of a module means compiling its dependencies, so keep only the small ones.
+	clone.run("git", "rm", "-r", "cmd", "conformance/redistest", "contrib", "redlatchtest",
+		"adapters/goredis", "adapters/rueidis", "adapters/valkeygo")
 	clone.commit("core/doomed.go", "package core\n")
 	clone.commit("CHANGELOG.md", changelog)
 	clone.wantRefusal("v0.1.1", "Doomed: removed")
