@@ -214,7 +214,8 @@ func (a *Acquisition) GrantedNodes() (indexes []int) {
 type ExtendRequest struct {
 	ttl        time.Duration // 0 only checks that the lock is still held
 	token      int64         // the nodes must have at least this token
-	version    int64         // if not 0, ttl may shorten the lock; see lua/setttl.lua
+	version    int64         // if not 0, overrules the calls of Lease.Extend up to this one; see lua/setttl.lua
+	mayShorten bool          // ttl may be less than what is left; requires a version
 	retryUntil time.Time     // if not zero, replaces Options.Timeout, and failures are retried
 }
 
@@ -238,6 +239,9 @@ func (a *Acquisition) Extend(ctx context.Context, req ExtendRequest) <-chan Repl
 	request.args = []string{a.id, formatMillis(req.ttl), formatMillis(stateTTL), formatInt(req.token)}
 	if req.version != 0 {
 		request.script, request.keys, request.args[3] = r.spec.Kind.setTTL, r.keys, formatInt(req.version)
+		if !req.mayShorten {
+			request.args = append(request.args, "0")
+		}
 	}
 
 	replies := make(chan Reply, len(r.nodes))

@@ -42,11 +42,11 @@ func TestGroupMethodsReachEachMemberOnceAndConcurrently(t *testing.T) {
 		want.Equal(t, "Name", group.Name(), "a, b, a")
 
 		want.NoError(t, group.Confirm(t.Context()))
-		want.NoError(t, group.Extend(t.Context(), time.Minute))
 		want.NoError(t, group.HoldAtLeast(t.Context(), time.Hour))
+		want.NoError(t, group.Extend(t.Context(), time.Minute))
 		want.NoError(t, group.Release(t.Context()))
-		want.Equal(t, "extend", node.Millis("extend"), []int{0, 0, 20, 20})
-		want.Equal(t, "setttl", node.Millis("setttl"), []int{10, 10})
+		want.Equal(t, "extend", node.Millis("extend"), []int{0, 0, 10, 10})
+		want.Equal(t, "setttl", node.Millis("setttl"), []int{20, 20})
 		want.Equal(t, "release", node.Millis("release"), []int{30, 30})
 	})
 }

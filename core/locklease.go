@@ -107,7 +107,7 @@ func (l *lockLease) setTTL(ctx context.Context, ttl time.Duration) error {
 		h.resetTimerLocked(now)
 	}
 	h.version++
-	req := ExtendRequest{ttl: max(ttl, time.Until(h.holdUntil)), version: h.version}
+	req := ExtendRequest{ttl: max(ttl, time.Until(h.holdUntil)), version: h.version, mayShorten: true}
 	h.mu.Unlock()
 
 	return h.extend(ctx, req, func(sentAt, now Instant) {
@@ -135,12 +135,14 @@ func (l *lockLease) holdAtLeast(ctx context.Context, d time.Duration) error {
 	if alreadyCovered {
 		recordLocked(now, now)
 	}
+	// The version keeps a delayed Extend from shortening the lock afterwards.
+	req := ExtendRequest{ttl: remaining, token: h.lastToken, version: h.version}
 	h.mu.Unlock()
 
 	if alreadyCovered {
 		return nil
 	}
-	return h.extend(ctx, ExtendRequest{ttl: remaining, token: h.lastToken}, recordLocked)
+	return h.extend(ctx, req, recordLocked)
 }
 
 func (l *lockLease) holdAtMost(d time.Duration) {

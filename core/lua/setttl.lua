@@ -6,6 +6,7 @@
 -- Replies OK, REFUSED or REVOKED.
 
 local ttl, stateTTL, version = ARGV[2], ARGV[3], ARGV[4]
+local mayShorten = ARGV[5] ~= '0' -- if not, the request only overrules the earlier ones up to its number
 
 local VERSION_OF = 'version:'
 
@@ -14,11 +15,10 @@ if not holds(id) then
 end
 
 local lastVersion = redis.call('HGET', stateKey, VERSION_OF .. id)
-if lastVersion and tonumber(lastVersion) >= tonumber(version) then
-  -- This may be a retry, whose sender counts the TTL from now.
-  replace(id, id, integer(math.max(ttl, timeLeft(id))))
-  return OK
-end
+local isNew = not lastVersion or tonumber(lastVersion) < tonumber(version)
+
+-- A request that is not new may be a retry, whose sender counts the TTL from now.
+if not (isNew and mayShorten) then ttl = integer(math.max(ttl, timeLeft(id))) end
 replace(id, id, ttl)
 
 -- Each new holder removes the versions of those that are gone.
@@ -28,7 +28,7 @@ if not lastVersion then
     if holder and not holds(holder) then redis.call('HDEL', stateKey, field) end
   end
 end
-redis.call('HSET', stateKey, VERSION_OF .. id, version)
+if isNew then redis.call('HSET', stateKey, VERSION_OF .. id, version) end
 keepKey(stateKey, stateTTL)
 
 openQueue().notifyFirst()

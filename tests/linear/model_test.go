@@ -24,7 +24,8 @@ type request struct {
 	Ticket      int64
 
 	// For setttl.
-	Version int64
+	Version    int64
+	MayShorten bool
 
 	// The script ran at some instant in between.
 	Start, End time.Duration
@@ -195,9 +196,10 @@ func (l *lock) extend(req request) (status int64) {
 	}
 
 	h = h.keptFor(req.TTL, req)
-	if req.Version > h.version { // only the holder's newest request may shorten the TTL
-		h.version, h.earliestEnd = req.Version, req.Start+req.TTL-clockResolution
+	if req.MayShorten && req.Version > h.version { // only the holder's newest request may shorten the TTL
+		h.earliestEnd = req.Start + req.TTL - clockResolution
 	}
+	h.version = max(h.version, req.Version)
 	l.holders[req.ID] = h
 	return ok
 }

@@ -150,7 +150,7 @@ const (
 	modeArg, acquireTTLArg, tokensArg, entryArg, ticketArg = 1, 2, 4, 5, 7
 
 	// extend.lua and setttl.lua
-	extendTTLArg, versionArg = 1, 3
+	extendTTLArg, versionArg, mayShortenArg = 1, 3, 4
 
 	// release.lua
 	minHoldArg = 3
@@ -177,6 +177,7 @@ func parseRequest(script string, args []string) request {
 		req.TTL = millis(args, extendTTLArg)
 	case "setttl":
 		req.TTL, req.Version = millis(args, extendTTLArg), number(args, versionArg)
+		req.MayShorten = len(args) <= mayShortenArg
 	case "release":
 		req.TTL = millis(args, minHoldArg)
 	}

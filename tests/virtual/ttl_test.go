@@ -174,6 +174,21 @@ func TestDelayedShorteningDoesNotUndoALaterExtension(t *testing.T) {
 	})
 }
 
+func TestDelayedShorteningDoesNotUndoAMinimumHoldTime(t *testing.T) {
+	runAllKinds(t, func(w *world, k kind) {
+		p := w.newProcess()
+		lease := w.lock(w.withTTL(k.lock(p), time.Minute))
+		p.inject("setttl", once, delayRequest(100*ms))
+		shortening := w.inBackground(func() error { return lease.Extend(w.ctx, time.Second) })
+		w.check(lease.HoldAtLeast(w.ctx, time.Minute))
+		w.wantError(shortening.result(time.Second))
+
+		p.kill()
+		time.Sleep(time.Minute - 2*time.Second)
+		w.wantBusy(k.rival(w.newProcess()))
+	})
+}
+
 func TestDelayedReplyToAnExtensionDoesNotUndoALaterShortening(t *testing.T) {
 	run(t, 1, func(w *world) {
 		p := w.newProcess()
