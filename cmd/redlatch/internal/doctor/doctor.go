@@ -1,19 +1,17 @@
-// Package doctor finds out whether servers can keep locks: whether they are what docs/guarantees.md assumes. It
-// changes nothing but keys of its own, which end by themselves.
+// Package doctor checks that Redis servers meet the assumptions of the locks. It writes only keys of its own,
+// which expire by themselves.
+//
+// probe.go collects facts about each server, diagnose.go turns them into findings, and verdict.go says what
+// those mean for each type of lock.
 package doctor
 
 import (
 	"cmp"
 	"context"
 	"crypto/rand"
-	_ "embed"
-	"errors"
 	"fmt"
-	"net"
 	"slices"
-	"strings"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/redis/go-redis/v9"
@@ -21,227 +19,130 @@ import (
 	"github.com/redlatch/redlatch"
 )
 
-// A Report is what was found out about a server.
+// namePrefix starts the name of every lock, key and channel that the checks use.
+const namePrefix = "redlatch:doctor:"
+
+// A Node is one of a provider's nodes.
+type Node struct {
+	Addr   string // for reports
+	Client redis.UniversalClient
+}
+
+// A Report describes one server. A node that is a Redis Cluster has one for each primary.
 type Report struct {
-	Node   int    `json:"node"` // the index of its client
-	Addr   string `json:"addr,omitempty"`
-	Server string `json:"server"` // "redis 8.0.2"; "": it does not say
+	Node      int    `json:"node"`
+	Addr      string `json:"addr"`
+	Reachable bool   `json:"reachable"`
 
-	Role        string        `json:"role,omitempty"`        // "master" or "slave"
-	Persistence string        `json:"persistence,omitempty"` // what of its data outlives a restart
-	Skew        time.Duration `json:"skew"`                  // its clock less this machine's, to about half of RoundTrip; JSON has ns
-	RoundTrip   time.Duration `json:"round_trip"`
+	Server      string        `json:"server,omitzero"` // such as "redis 8.0.2"
+	Role        string        `json:"role,omitzero"`   // "primary" or "replica"
+	Persistence string        `json:"persistence,omitzero"`
+	RoundTrip   time.Duration `json:"round_trip_ns,omitzero"`
+	ClockOffset time.Duration `json:"clock_offset_ns,omitzero"` // positive if the server's clock is ahead
 
-	Findings []Finding `json:"findings"` // none: it can keep locks
+	Findings []Finding `json:"findings"`
+
+	isDuplicate bool // another node is the same server
 }
 
-// A Finding is something that is wrong, or that the server hides.
+// A Finding is a problem with a server.
 type Finding struct {
-	Level Level  `json:"level"`
-	What  string `json:"what"`
-	Do    string `json:"do"` // what ends it
+	Level   Level  `json:"level"`
+	Problem string `json:"problem"`
+	Fix     string `json:"fix"`
 }
 
-// A Level says how bad a finding is.
+// A Level says what a finding means for the locks.
 type Level string
 
+// The levels of findings.
 const (
-	Fault   Level = "fault"   // locks do not work there, or two may have one
-	Risk    Level = "risk"    // locks work, and something that may happen would break a promise
-	Unknown Level = "unknown" // the server hides whether there is a fault or a risk
+	Unsafe  Level = "unsafe"  // the server can grant a lock twice in normal operation
+	Error   Level = "error"   // the server grants no locks
+	Warning Level = "warning" // locks work, but are slower or would not survive some event, such as a restart
+	Unknown Level = "unknown" // the user lacks a permission that a check needs
 )
 
-func (r *Report) add(level Level, what, do string) {
-	r.Findings = append(r.Findings, Finding{level, what, do})
+// Has reports whether r has a finding of the given level.
+func (r Report) Has(level Level) bool {
+	return slices.ContainsFunc(r.Findings, func(f Finding) bool { return f.Level == level })
 }
 
-// Examine examines the servers of all clients at once, each shard of a cluster too. Give it the
-// programs' options: KeyPrefix and RestartGuard matter. A server that has not answered when ctx ends has that as a finding.
-func Examine(ctx context.Context, clients []redis.UniversalClient, opts redlatch.Options) []Report {
+// Examine checks the nodes of locks, which must be given in the provider's order.
+func Examine(ctx context.Context, locks *redlatch.Provider, nodes []Node) ([]Report, Verdict) {
+	opts := locks.Client().Options()
+	name := namePrefix + rand.Text()
+
 	var mu sync.Mutex
 	var reports []Report
 	var wg sync.WaitGroup
-	id := rand.Text()
-	for i, client := range clients {
-		examine := func(ctx context.Context, server redis.UniversalClient, prefix string) {
-			e := examination{
-				Report: Report{Node: i, Findings: []Finding{}},
-				client: server, prefix: prefix, channel: opts.KeyPrefix + "redlatch:" + id, id: id,
-				guarded: opts.RestartGuard > 0, several: len(clients) > 1,
-			}
-			e.run(ctx)
-			mu.Lock()
-			defer mu.Unlock()
-			reports = append(reports, e.Report)
-		}
+	for i, node := range nodes {
 		wg.Go(func() {
-			cluster, is := client.(*redis.ClusterClient)
-			if !is || !eachShard(ctx, cluster, opts.KeyPrefix, examine) {
-				examine(ctx, client, opts.KeyPrefix)
-			}
+			eachServer(ctx, node, opts.KeyPrefix, func(server Node, keyPrefix string) {
+				p := &prober{client: server.Client, node: i, opts: opts, key: keyPrefix + name}
+				report := diagnose(p.probe(ctx), opts)
+				report.Node, report.Addr = i, server.Addr
+
+				mu.Lock()
+				defer mu.Unlock()
+				reports = append(reports, report)
+			})
 		})
 	}
+
+	var mutexErr, semaphoreErr error
+	wg.Go(func() { mutexErr = lockAndRelease(ctx, locks.Mutex(name+":mutex")) })
+	wg.Go(func() {
+		semaphore, _ := locks.Semaphore(name+":semaphore", 1) // the limit is valid
+		semaphoreErr = lockAndRelease(ctx, semaphore.Locker())
+	})
 	wg.Wait()
-	slices.SortFunc(reports, func(a, b Report) int { return cmp.Or(cmp.Compare(a.Node, b.Node), cmp.Compare(a.Addr, b.Addr)) })
-	return reports
+
+	slices.SortFunc(reports, func(a, b Report) int {
+		return cmp.Or(cmp.Compare(a.Node, b.Node), cmp.Compare(a.Addr, b.Addr))
+	})
+	return reports, judge(reports, len(nodes), mutexErr, semaphoreErr)
 }
 
-// eachShard calls examine for each primary that can have locks, with a prefix of keys in its slots. It reports
-// whether there is one.
-func eachShard(ctx context.Context, cluster *redis.ClusterClient, prefix string, examine func(context.Context, redis.UniversalClient, string)) bool {
-	var found atomic.Bool
-	err := cluster.ForEachMaster(ctx, func(ctx context.Context, server *redis.Client) error {
-		for i := range 1 << 16 { // if the prefix has a hash tag, all keys are in one shard
-			there := fmt.Sprintf("%s{%d}:", prefix, i)
-			if owner, _ := cluster.MasterForKey(ctx, there); owner == server {
-				found.Store(true)
-				examine(ctx, server, there)
-				break
-			}
+func lockAndRelease(ctx context.Context, lock redlatch.Locker) error {
+	lease, err := lock.TryLock(ctx)
+	if err != nil {
+		return err
+	}
+	return lease.Release(ctx)
+}
+
+// eachServer calls visit for each server of a node that can store locks, with a prefix for keys that belong to
+// that server. The calls may be concurrent.
+func eachServer(ctx context.Context, node Node, keyPrefix string, visit func(server Node, keyPrefix string)) {
+	cluster, isCluster := node.Client.(*redis.ClusterClient)
+	if !isCluster {
+		visit(node, keyPrefix)
+		return
+	}
+
+	err := cluster.ForEachMaster(ctx, func(ctx context.Context, primary *redis.Client) error {
+		if prefix, ok := prefixOnShard(ctx, cluster, primary, keyPrefix); ok {
+			visit(Node{primary.Options().Addr, primary}, prefix)
 		}
 		return nil
 	})
-	return err == nil && found.Load()
-}
-
-// An examination looks at one server.
-type examination struct {
-	Report
-	client  redis.UniversalClient
-	prefix  string // of keys that the server has
-	channel string // as the programs have some
-	id      string // of all examinations that are made together
-	guarded bool   // the programs have a restart guard
-	several bool   // the locks have other nodes, too
-
-	info map[string]string
-}
-
-//go:embed examine.lua
-var script string
-
-func (e *examination) run(ctx context.Context) {
-	if c, is := e.client.(*redis.Client); is {
-		e.Addr = c.Options().Addr
-	}
-	key := fmt.Sprintf("%sdoctor:%s:%d", e.prefix, e.id, e.Node)
-	line := "{" + key + "}:line" // as a lock of that name has it
-	if strings.Contains(key, "{") {
-		line = key + "::line"
-	}
-	began := time.Now()
-	reply, err := e.client.Eval(ctx, script, []string{key, line}, e.channel).Result()
-	e.RoundTrip = time.Since(began)
-	if err != nil {
-		e.unanswered(err)
-		return
-	}
-	now, failed, ok := read(reply)
-	if !ok {
-		e.add(Fault, fmt.Sprintf("its answer to a script is not what the script says: %v", reply), "see whether a proxy changes replies")
-		return
-	}
-	e.Skew = now.Sub(began.Add(e.RoundTrip / 2)).Round(time.Millisecond)
-	e.judge(ctx, failed)
-	e.meet(ctx)
-	e.alone(ctx, key)
-	e.apart(ctx, key)
-	e.push(ctx)
-}
-
-// unanswered says what is wrong with a server that has run no script.
-func (e *examination) unanswered(err error) {
-	do := "see whether the server runs, and whether its address is right"
-	var refused redis.Error
-	var late net.Error
-	if errors.As(err, &refused) {
-		do = "docs/errors.md says what each of these errors asks for; docs/running.md has the rights of a user, and which servers run the scripts"
-	} else if errors.As(err, &late) && late.Timeout() {
-		err = fmt.Errorf("no answer: %w", err)
-	}
-	e.add(Fault, "it runs no scripts: "+err.Error(), do)
-}
-
-// read returns what examine.lua has answered.
-func read(reply any) (now time.Time, failed []string, ok bool) {
-	all, _ := reply.([]any)
-	if len(all)%2 == 0 {
-		return now, nil, false
-	}
-	micros, ok := all[0].(int64)
-	for _, one := range all[1:] {
-		text, is := one.(string)
-		failed, ok = append(failed, text), ok && is
-	}
-	return time.UnixMicro(micros), failed, ok
-}
-
-// meet finds out whether another node is the same server: the first of them leaves its number there. All databases of
-// a server are one server, so that is in the first one, unless the user may not go there.
-func (e *examination) meet(ctx context.Context) {
-	const leave = `if not redis.acl_check_cmd or redis.acl_check_cmd('SELECT', '0') then redis.pcall('SELECT', '0') end
-redis.call('SET', KEYS[1], ARGV[1], 'NX', 'PX', 60000)
-return redis.call('GET', KEYS[1])`
-	first, err := e.client.Eval(ctx, leave, []string{e.prefix + "doctor:" + e.id}, e.Node).Int()
-	if err == nil && first != e.Node {
-		e.add(Fault, fmt.Sprintf("nodes %d and %d are the same server", min(first, e.Node), max(first, e.Node)), "give each independent server once")
+	if err != nil { // there is no slot map, and probing the cluster as a whole reports why
+		visit(node, keyPrefix)
 	}
 }
 
-// alone finds out whether the server runs one script at a time.
-func (e *examination) alone(ctx context.Context, key string) {
-	const writesAndReads = `redis.call('SET', KEYS[1], ARGV[1], 'PX', 1000)
-for _ = 1, 2000 do
-  if redis.call('GET', KEYS[1]) ~= ARGV[1] then return 0 end
-end
-return 1`
-	if some(8, func(i int) bool {
-		undisturbed, err := e.client.Eval(ctx, writesAndReads, []string{key}, i).Int()
-		return err == nil && undisturbed == 0
-	}) {
-		e.add(Fault, "other clients' commands run in the middle of a script", "set the server to run scripts atomically (docs/running.md has the settings of some servers)")
+// prefixOnShard extends keyPrefix with a hash tag that leads to primary. If keyPrefix has a hash tag already,
+// that is possible for only one shard.
+func prefixOnShard(
+	ctx context.Context, cluster *redis.ClusterClient, primary *redis.Client, keyPrefix string,
+) (string, bool) {
+	const maxTags = 1 << 17 // enough to reach every slot
+	for tag := range maxTags {
+		prefix := fmt.Sprintf("%s{%d}:", keyPrefix, tag)
+		if server, _ := cluster.MasterForKey(ctx, prefix); server == primary {
+			return prefix, true
+		}
 	}
-}
-
-// apart finds out whether what looks like one server is a proxy that shares out keys among several. A Redis
-// Cluster does so, too, and refuses a call that has keys of two servers.
-func (e *examination) apart(ctx context.Context, key string) {
-	began := time.Now()
-	if e.client.Set(ctx, key, "x", 5*time.Second).Err() != nil {
-		return
-	}
-	missed := some(16, func(i int) bool { // all of them lead to one of two servers once in 65,536 times
-		there, err := e.client.Eval(ctx, `return redis.call('EXISTS', KEYS[2])`, []string{fmt.Sprint(key, ":", i), key}).Int()
-		return err == nil && there == 0
-	})
-	if missed && time.Since(began) < 5*time.Second { // else the key may have ended
-		e.add(Fault, "it is a proxy that shares out keys among servers, and two may have one lock when a server is added or left out",
-			"give the servers behind it as nodes, each by its own address")
-	}
-}
-
-// some makes n attempts at once, and reports whether any of them has found something.
-func some(n int, finds func(i int) bool) bool {
-	var found atomic.Bool
-	var wg sync.WaitGroup
-	for i := range n {
-		wg.Go(func() {
-			if finds(i) {
-				found.Store(true)
-			}
-		})
-	}
-	wg.Wait()
-	return found.Load()
-}
-
-// push finds out whether the server can call waiters.
-func (e *examination) push(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
-	defer cancel()
-	sub := e.client.Subscribe(ctx, e.channel)
-	defer sub.Close()
-	if _, err := sub.Receive(ctx); err != nil {
-		e.add(Risk, fmt.Sprintf("it confirms no subscription: %v", err), "grant +subscribe and the channel (docs/running.md), or waiters find out by asking")
-	}
+	return "", false
 }

@@ -1,251 +1,128 @@
-package doctor_test
+package doctor
 
 import (
-	"bufio"
-	"context"
 	"errors"
-	"fmt"
-	"io"
-	"net"
+	"io/fs"
+	"maps"
 	"os"
-	"path/filepath"
 	"regexp"
 	"slices"
-	"strconv"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/redis/go-redis/v9"
 
 	"github.com/redlatch/redlatch"
-	"github.com/redlatch/redlatch/cmd/redlatch/internal/doctor"
+	"github.com/redlatch/redlatch/conformance/redistest"
 )
 
-// played is a server that answers as it is told. What real servers lack is tested in tests/servers/deployments.
-type played struct {
-	info, cluster string
-	fsync         string   // "": the user may not ask
-	failed        []string // a command, and why; another one
-	ahead         time.Duration
-	disturbed     bool // other clients' commands run in the middle of a script
-	quiet         bool // it confirms no subscription
-	shares        bool // it is a proxy that shares out keys among servers
-	examined      any  // what it says to examine.lua; nil: what that says
-}
-
-// answer returns the reply to a command: an error, a string, an integer, or an array of these.
-func (p *played) answer(command []string) any {
-	switch strings.ToUpper(command[0]) {
-	case "INFO":
-		if p.info != "" {
-			return p.info
-		}
-	case "CLUSTER":
-		if p.cluster != "" {
-			return p.cluster
-		}
-	case "CONFIG":
-		if p.fsync != "" {
-			return []any{"appendfsync", p.fsync}
-		}
-	case "SUBSCRIBE":
-		if !p.quiet {
-			return []any{"subscribe", command[1], 1}
-		}
-	case "SET":
-		return "OK"
-	case "EVAL":
-		switch source := command[1]; {
-		case strings.Contains(source, "-- examine.lua:"):
-			if p.examined != nil {
-				return p.examined
-			}
-			reply := []any{int(time.Now().Add(p.ahead).UnixMicro())}
-			for _, text := range p.failed {
-				reply = append(reply, text)
-			}
-			return reply
-		case strings.Contains(source, "SELECT"):
-			return command[len(command)-1]
-		case strings.Contains(source, "EXISTS") && p.shares, strings.Contains(source, "'GET'") && p.disturbed:
-			return 0
-		}
-		return 1
-	}
-	return errors.New("NOPERM no permissions")
-}
-
-// dial connects a client to the server.
-func (p *played) dial(context.Context, string, string) (net.Conn, error) {
-	client, server := net.Pipe()
-	go func() {
-		defer server.Close()
-		in := bufio.NewReader(server)
-		for {
-			var count, size int
-			if _, err := fmt.Fscanf(in, "*%d\r\n", &count); err != nil {
-				return
-			}
-			command := make([]string, count)
-			for i := range command {
-				if _, err := fmt.Fscanf(in, "$%d\r\n", &size); err != nil {
-					return
-				}
-				text := make([]byte, size+2)
-				if _, err := io.ReadFull(in, text); err != nil {
-					return
-				}
-				command[i] = string(text[:size])
-			}
-			if _, err := io.WriteString(server, wire(p.answer(command))); err != nil {
-				return
-			}
-		}
-	}()
-	return client, nil
-}
-
-func wire(reply any) string {
-	switch r := reply.(type) {
-	case error:
-		return "-" + r.Error() + "\r\n"
-	case int:
-		return ":" + strconv.Itoa(r) + "\r\n"
-	case []any:
-		text := fmt.Sprintf("*%d\r\n", len(r))
-		for _, one := range r {
-			text += wire(one)
-		}
-		return text
-	}
-	return fmt.Sprintf("$%d\r\n%s\r\n", len(reply.(string)), reply)
-}
-
-type dialer func(context.Context, string, string) (net.Conn, error)
-
-// examine returns what is found of the servers that these reach.
-func examine(ctx context.Context, t *testing.T, opts redlatch.Options, dialers ...dialer) []doctor.Report {
-	t.Helper()
-	var clients []redis.UniversalClient
-	for _, dial := range dialers {
-		client := redis.NewClient(&redis.Options{Addr: "127.0.0.1:1", Dialer: dial, ContextTimeoutEnabled: true, DialerRetries: 1, MaxRetries: -1})
-		t.Cleanup(func() { client.Close() })
-		clients = append(clients, client)
-	}
-	return doctor.Examine(ctx, clients, opts)
-}
-
-const sound = "redis_version:8.0.2\r\nrole:master\r\naof_enabled:1\r\nconnected_slaves:0\r\nmaxmemory:0\r\nmaxmemory_policy:noeviction\r\n"
-
-// with is a sound server, of which something is otherwise.
-func with(old, new string) *played {
-	return &played{info: strings.Replace(sound, old, new, 1), fsync: "always"}
-}
-
-func TestFindings(t *testing.T) {
-	t.Parallel()
+// The command's own tests cover the findings that are easy to provoke on a real server.
+func TestDiagnose(t *testing.T) {
+	const healthy = "redis_version:8.0.2\nrole:master\naof_enabled:1\nuptime_in_seconds:3600\nmaxmemory:0\n"
 	guarded := redlatch.Options{RestartGuard: time.Minute}
-	for _, tt := range []struct {
-		name   string
-		server *played
-		opts   redlatch.Options
-		level  doctor.Level
-		want   string // "": nothing is found
-	}{
-		{"a sound one", with("", ""), redlatch.Options{}, "", ""},
-		{"without persistence, under a guard", with("aof_enabled:1", "aof_enabled:0"), guarded, "", ""},
-		{"a full one that evicts nothing, yet", with("maxmemory:0", "maxmemory:100\r\nused_memory:90"), redlatch.Options{}, "", ""},
-		{"INFO hidden from scripts, and no guard", &played{info: sound, fsync: "always", failed: []string{"INFO", "NOPERM"}}, redlatch.Options{}, "", ""},
+	infoDenied := []failedCommand{{"INFO", "NOPERM"}}
 
-		{"a replica", with("role:master", "role:slave"), redlatch.Options{}, doctor.Fault, "it is a replica"},
-		{"evicts", with("maxmemory:0\r\nmaxmemory_policy:noeviction", "maxmemory:1\r\nmaxmemory_policy:volatile-lru"), redlatch.Options{}, doctor.Fault, "maxmemory-policy volatile-lru"},
-		{"full", with("maxmemory:0", "maxmemory:100\r\nused_memory:97"), redlatch.Options{}, doctor.Risk, "full to 97 %"},
-		{"no persistence", with("aof_enabled:1", "aof_enabled:0"), redlatch.Options{}, doctor.Risk, "after a restart it has forgotten"},
-		{"written now and then", &played{info: sound, fsync: "everysec"}, redlatch.Options{}, doctor.Risk, "appendfsync everysec"},
-		{"replicas", with("connected_slaves:0", "connected_slaves:2"), redlatch.Options{}, doctor.Risk, "it has replicas (2)"},
-		{"snapshots fail", with("role:master", "role:master\r\nrdb_last_bgsave_status:err"), redlatch.Options{}, doctor.Risk, "MISCONF"},
-		{"old", with("8.0.2", "6.2.14"), redlatch.Options{}, doctor.Risk, "redis 6.2.14 is older"},
-		{"no right to a command", &played{info: sound, fsync: "always", failed: []string{"ZADD", "NOPERM", "ZREM", "NOPERM"}}, redlatch.Options{}, doctor.Fault, "ZADD, ZREM: NOPERM"},
-		{"no right to publish", &played{info: sound, fsync: "always", failed: []string{"PUBLISH", "NOPERM"}}, redlatch.Options{}, doctor.Risk, "PUBLISH is refused"},
-		{"no right to subscribe", &played{info: sound, fsync: "always", quiet: true}, redlatch.Options{}, doctor.Risk, "it confirms no subscription: NOPERM"},
-		{"INFO hidden from scripts, under a guard", &played{info: sound, failed: []string{"INFO", "NOPERM"}}, guarded, doctor.Fault, "INFO is hidden"},
-		{"INFO hidden", &played{}, redlatch.Options{}, doctor.Unknown, "it hides INFO"},
-		{"CONFIG hidden", &played{info: sound}, redlatch.Options{}, doctor.Unknown, "(appendfsync): NOPERM"},
-		{"CLUSTER INFO hidden", with("role", "cluster_enabled:1\r\nrole"), redlatch.Options{}, doctor.Unknown, "serves all slots"},
-		{"a clock that is off", &played{info: sound, fsync: "always", ahead: -time.Minute}, redlatch.Options{}, doctor.Risk, "its clock is -"},
-		{"a clock that is days off", &played{info: sound, fsync: "always", ahead: 48 * time.Hour}, redlatch.Options{}, doctor.Fault, "its clock is 4"},
-		{"scripts that are not atomic", &played{info: sound, fsync: "always", disturbed: true}, redlatch.Options{}, doctor.Fault, "in the middle of a script"},
-		{"a proxy before several", &played{info: sound, fsync: "always", shares: true}, redlatch.Options{}, doctor.Fault, "shares out keys"},
-		{"a cluster that lacks slots", &played{info: sound + "cluster_enabled:1\r\n", fsync: "always", cluster: "cluster_state:fail\r\ncluster_slots_ok:10923\r\n"}, redlatch.Options{}, doctor.Fault, "10923 of 16384 slots"},
-		{"several primaries", with("role", "crdt_guid:8\r\nrole"), redlatch.Options{}, doctor.Fault, "Active-Active"},
-		{"no right to scripts", &played{examined: errors.New("NOPERM no permissions")}, redlatch.Options{}, doctor.Fault, "it runs no scripts: NOPERM"},
-		{"an empty reply", &played{examined: []any{}}, redlatch.Options{}, doctor.Fault, "not what the script says"},
-		{"half a reply", &played{examined: []any{1, "ZADD"}}, redlatch.Options{}, doctor.Fault, "not what the script says"},
-		{"texts for numbers", &played{examined: []any{"1", "ZADD", "NOPERM"}}, redlatch.Options{}, doctor.Fault, "not what the script says"},
-		{"numbers for texts", &played{examined: []any{1, 2, 3}}, redlatch.Options{}, doctor.Fault, "not what the script says"},
-		{"a number alone", &played{examined: 1}, redlatch.Options{}, doctor.Fault, "not what the script says"},
+	for _, tt := range []struct {
+		name    string
+		info    string // overrides healthy
+		facts   facts
+		opts    redlatch.Options
+		level   Level // empty for no finding
+		problem string
+	}{
+		{name: "healthy"},
+		{name: "Redis 6.0", info: "redis_version:6.0.16"},
+		{name: "Redis 5", info: "redis_version:5.0.14", level: Warning, problem: "redis 5.0.14 is not supported"},
+
+		{name: "no persistence", info: "aof_enabled:0", level: Warning, problem: "a restart"},
+		{name: "no persistence with a guard", info: "aof_enabled:0", opts: guarded},
+		{name: "failing snapshots", info: "rdb_last_bgsave_status:err", level: Warning, problem: "MISCONF"},
+		{name: "INFO denied to scripts", facts: facts{failedCommands: infoDenied}},
+		{name: "INFO denied with a guard", facts: facts{failedCommands: infoDenied}, opts: guarded,
+			level: Error, problem: "INFO"},
+
+		{name: "eviction without a limit", info: "maxmemory_policy:allkeys-lru"},
+		{name: "enough memory", info: "maxmemory:100\nused_memory:90"},
+		{name: "nearly full", info: "maxmemory:100\nused_memory:97", level: Warning, problem: "97%"},
+
+		{name: "all replicas acknowledge", info: "connected_slaves:2", opts: redlatch.Options{MinReplicas: 2}},
+		{name: "some replicas acknowledge", info: "connected_slaves:2", opts: redlatch.Options{MinReplicas: 1},
+			level: Warning, problem: "failover"},
+		{name: "several primaries", info: "crdt_guid:8", level: Unsafe, problem: "Active-Active"},
+
+		{name: "CLUSTER INFO denied", info: "cluster_enabled:1", level: Unknown, problem: "CLUSTER INFO"},
+		{name: "slots missing", info: "cluster_enabled:1", level: Error, problem: "10923 of 16384",
+			facts: facts{clusterInfo: parseFields("cluster_state:ok\ncluster_slots_ok:10923")}},
+
+		{name: "clock behind", facts: facts{clockOffset: -time.Minute}, level: Warning, problem: "clock"},
+		{name: "scripts not atomic", facts: facts{scriptsInterleave: true}, level: Unsafe, problem: "not atomic"},
+		{name: "sharding proxy", facts: facts{distributesKeys: true}, level: Unsafe, problem: "proxy"},
+		{name: "SCAN denied", facts: facts{straySemaphoresErr: errors.New("NOPERM")}, level: Unknown, problem: "NOPERM"},
+		{name: "commands denied", level: Error, problem: "ZADD, ZREM: NOPERM",
+			facts: facts{failedCommands: []failedCommand{{"ZADD", "NOPERM"}, {"ZREM", "NOPERM"}}}},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			t.Parallel()
-			found := examine(t.Context(), t, tt.opts, tt.server.dial)[0].Findings
-			switch {
-			case tt.want == "" && len(found) > 0:
-				t.Errorf("got %+v of a server that is right", found)
-			case tt.want != "" && (len(found) != 1 || found[0].Level != tt.level || !strings.Contains(found[0].What, tt.want) || found[0].Do == ""):
-				t.Errorf("got %+v, want the %s %q alone", found, tt.level, tt.want)
+			tt.facts.info, tt.facts.appendFsync = parseFields(healthy+tt.info), "always"
+			if strings.Contains(tt.info, "aof_enabled:0") {
+				tt.facts.appendFsync = ""
+			}
+
+			switch got := diagnose(tt.facts, tt.opts).Findings; {
+			case tt.level == "" && len(got) == 0:
+			case len(got) != 1 || got[0].Level != tt.level || !strings.Contains(got[0].Problem, tt.problem):
+				t.Errorf("got %+v, want %q with %q", got, tt.level, tt.problem)
 			}
 		})
 	}
 }
 
-// A server that is away or does not answer is a finding, and hides nothing of the others.
-func TestNoAnswer(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		ctx, cancel := context.WithTimeout(t.Context(), 500*time.Millisecond)
-		defer cancel()
-		away := func(context.Context, string, string) (net.Conn, error) { return nil, errors.New("connection refused") }
-		hangs := func(context.Context, string, string) (net.Conn, error) {
-			client, server := net.Pipe()
-			t.Cleanup(func() { server.Close() })
-			return client, nil
-		}
-		reports := examine(ctx, t, redlatch.Options{}, away, hangs, with("", "").dial)
-		for i, want := range []string{"it runs no scripts: connection refused", "it runs no scripts: no answer: "} {
-			if f := reports[i].Findings; len(f) != 1 || f[0].Level != doctor.Fault || !strings.Contains(f[0].What, want) {
-				t.Errorf("server %d: got %+v, want the fault %q", i, f, want)
-			}
-		}
-		if f := reports[2].Findings; len(f) != 0 {
-			t.Errorf("got %+v of a server that is right", f)
-		}
-	})
+func TestFailedLockOverridesCleanReports(t *testing.T) {
+	verdict := judge([]Report{{Reachable: true}}, 1, errors.New("some new problem"), nil)
+	if verdict.Mutexes != (Availability{false, "some new problem"}) || !verdict.Semaphores.Works {
+		t.Errorf("got %+v", verdict)
+	}
 }
 
-// The doctor tries each command that the scripts of locks use, and no other.
-func TestCommands(t *testing.T) {
-	t.Parallel()
-	commands := func(call, files string) (all []string) {
-		paths, err := filepath.Glob(files)
+// A Ring routes each call by its first key, as a sharding proxy does.
+func TestShardingProxyIsDetected(t *testing.T) {
+	addrs := redistest.Addrs(redistest.Start(t, 2, nil))
+	for shards := 1; shards <= 2; shards++ {
+		ring := redis.NewRing(&redis.RingOptions{Addrs: map[string]string{"a": addrs[0], "b": addrs[shards-1]}})
+		defer ring.Close()
+
+		p := &prober{client: ring, key: t.Name()}
+		if got := p.distributesKeys(t.Context()); got != (shards > 1) {
+			t.Errorf("with %d shards, distributesKeys returned %v", shards, got)
+		}
+	}
+}
+
+func TestCommandsMatchTheLocksScripts(t *testing.T) {
+	commandsIn := func(source, pattern string) map[string]bool {
+		commands := map[string]bool{}
+		for _, match := range regexp.MustCompile(pattern).FindAllStringSubmatch(source, -1) {
+			commands[match[1]] = true
+		}
+		return commands
+	}
+
+	repository := os.DirFS("../../../..")
+	paths, _ := fs.Glob(repository, "*/lua/*.lua")
+	var scripts []byte
+	for _, path := range paths {
+		script, err := fs.ReadFile(repository, path)
 		if err != nil {
 			t.Fatal(err)
 		}
-		for _, path := range paths {
-			text, err := os.ReadFile(path)
-			if err != nil {
-				t.Fatal(err)
-			}
-			for _, match := range regexp.MustCompile(call).FindAllStringSubmatch(string(text), -1) {
-				all = append(all, match[1])
-			}
-		}
-		slices.Sort(all)
-		return slices.Compact(all)
+		scripts = append(scripts, script...)
 	}
-	used := commands(`call\('([A-Z]+)'`, "../../../../internal/script/lua/*.lua")
-	used = slices.DeleteFunc(used, func(c string) bool { return c == "SELECT" || c == "PUBSUB" }) // the scripts do without these
-	if tried := commands(`(?:call\(|\{)'([A-Z]+)'`, "examine.lua"); len(used) < 10 || !slices.Equal(used, tried) {
-		t.Errorf("examine.lua tries\n%q, and the scripts use\n%q", tried, used)
+
+	used := commandsIn(string(scripts), `redis\.p?call\('(\w+)'`)
+	delete(used, "SELECT") // the scripts do without it
+	tried := commandsIn(commandsLua, `(?:redis\.call\(|\{)'([A-Z]+)'`)
+	if !maps.Equal(used, tried) {
+		t.Errorf("commands.lua tries\n%v\nbut the scripts use\n%v",
+			slices.Sorted(maps.Keys(tried)), slices.Sorted(maps.Keys(used)))
 	}
 }

@@ -1,0 +1,239 @@
+//go:build unix
+
+package main
+
+import (
+	"crypto/ed25519"
+	"crypto/rand"
+	"crypto/tls"
+	"crypto/x509"
+	"crypto/x509/pkix"
+	"encoding/pem"
+	"fmt"
+	"io"
+	"net"
+	"os"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/redlatch/redlatch"
+	"github.com/redlatch/redlatch/conformance/redistest"
+)
+
+func TestSourcesOfNodes(t *testing.T) {
+	sh := newShell(t, 3)
+	sh.hold("job")
+	const isHeld = `redlatch run -n $1 job -- true`
+
+	for _, separator := range []string{",", ", ", "\n"} {
+		sh.withNodes(strings.Join(sh.nodes, separator)).run(isHeld).expect(75)
+	}
+
+	sh.writeFile("nodes", "# production\n\n"+strings.Join(sh.nodes, "\n"))
+	fromFile := sh.withNodes().withEnv("REDLATCH_NODES_FILE=nodes")
+	fromFile.run(isHeld).expect(75)
+	fromFile.withNodes(deadAddr).run(isHeld).expect(69) // the variable overrides the file
+	sh.run(isHeld, "--node "+deadAddr).expect(69)       // the flag overrides the variable
+	fromFile.withEnv("REDLATCH_NODES_FILE=missing").run(isHeld).expect(64, "missing: no such file")
+}
+
+func TestThereIsNoDefaultNode(t *testing.T) {
+	sh := newShell(t, 0)
+	if _, err := os.Stat("/etc/redlatch/nodes"); err == nil {
+		t.Skip("this machine has a list of nodes")
+	}
+	sh.run(`redlatch run job -- true`).expect(64, "no nodes are configured")
+}
+
+func TestPasswordsStaySecret(t *testing.T) {
+	sh := newShell(t, 1)
+	for _, url := range []string{
+		"redis://me:s3cret@" + deadAddr,
+		"redis://me:s3cret/1@" + deadAddr,
+		"redis://me:12/s3cret@" + deadAddr,
+		"redis://me:12?s3cret@" + deadAddr,
+		"redis://me:12#s3cret@" + deadAddr,
+		"redis://s3cret:12,x@" + deadAddr,
+		"redis://me:%s3cret@" + deadAddr,
+		"redis://me:s3cret@" + deadAddr + "/x",
+		"redis://me:s3cret@" + deadAddr + "?nonsense=1",
+		"http://me:s3cret@" + deadAddr,
+		"redis+sentinel://" + deadAddr + "?password=s3cret",
+	} {
+		if r := sh.withNodes(url).run(`redlatch doctor`).without("s3cret"); r.code == 0 {
+			t.Errorf("doctor succeeded with %s", url)
+		}
+	}
+
+	sh.run(`redlatch run job -- env`).expect(0, "REDLATCH_NODES=")
+	redistest.NeedReal(t, sharedServers) // whose default user accepts any password
+	sh.withNodes("redis://default:s3cret@"+sh.nodes[0]).run(`redlatch run job -- env`).
+		expect(0, "REDLATCH_LOCK=job").without("s3cret")
+}
+
+func TestRestartGuardMustMatchOtherClients(t *testing.T) {
+	sh := newShell(t, 1)
+	redistest.NeedReal(t, sharedServers)
+	sh.run(`redlatch run -n --restart-guard 24h job -- true`).expect(69, "GUARDED")
+
+	// This waits until the server has been up for long enough.
+	mutex := sh.provider(redlatch.Options{Expiry: 7 * time.Second, RestartGuard: 7 * time.Second}).Mutex("job")
+	lease, err := redlatch.WaitForReady(mutex).Lock(t.Context())
+	check(t, err)
+
+	sh.run(`redlatch run -n job -- true`).expect(64, "--restart-guard is 0 ms, but the lock is in use with 7000 ms")
+	sh.run(`redlatch run -n --restart-guard 7s job -- true`).expect(75)
+	check(t, lease.Release(t.Context()))
+	sh.withEnv("REDLATCH_RESTART_GUARD=7s").run(`redlatch run job -- true`).expect(0)
+}
+
+func TestTokenRetentionFlagReachesServer(t *testing.T) {
+	sh := newShell(t, 1)
+	sh.run(`redlatch run --token-retention 2h job -- true`).expect(0)
+	if ttl := sh.redis().TTL(t.Context(), "{"+sh.prefix+"job}:state").Val(); ttl < time.Hour {
+		t.Errorf("the token is kept for %v, want about 2h", ttl)
+	}
+}
+
+// exercise uses every command that needs more from the Redis client than scripts.
+func (sh *shell) exercise() {
+	sh.t.Helper()
+	var holders []*process
+	for i, flags := range []string{"", "-x", "-s", "-c2"} {
+		holders = append(holders, sh.hold(fmt.Sprint("--label web --expiry 15s ", flags, " lock-", i)))
+	}
+	sh.run(`redlatch lock owned --owner build-1 --ttl 1h`).expect(0)
+	sh.run(`redlatch ls`).expect(0, "lock-0 mutex", "lock-1 rw", "lock-2 rw", "lock-3 semaphore", `owner "build-1"`)
+
+	for i := range holders {
+		sh.run(fmt.Sprint(`redlatch revoke --holder web lock-`, i)).expect(0)
+	}
+	for _, holder := range holders {
+		holder.wait().expect(76, "revoked")
+	}
+}
+
+func TestSentinel(t *testing.T) {
+	sh := newShell(t, 0)
+	sentinel := redistest.StartSentinel(t, nil)
+	sh = sh.withNodes(fmt.Sprintf("redis+sentinel://%s?master_name=%s", sentinel.Addrs()[0], sentinel.Name()))
+	sh.exercise()
+
+	sh.run(`redlatch doctor`).expect(1, "a failover may promote a replica", "--min-replicas 2")
+	sh.run(`redlatch run --min-replicas 2 job -- true`).expect(0)
+	sh.run(`redlatch run --min-replicas 3 --timeout 4s -n job -- true`).expect(69, "NOREPLICAS")
+}
+
+func TestCluster(t *testing.T) {
+	sh := newShell(t, 0)
+	servers := redistest.StartCluster(t, nil)
+	sh = sh.withNodes("redis+cluster://" + servers[0].Addr())
+	sh.exercise()
+
+	r := sh.run(`redlatch doctor`).without("error:", "unsafe:")
+	for _, server := range servers {
+		r.expect(1, "node 0 ("+server.Addr()+"): ")
+	}
+}
+
+func TestTLS(t *testing.T) {
+	sh := newShell(t, 1)
+	url := "rediss://" + startTLSProxy(sh, sh.nodes[0])
+	const try = `redlatch run -n --node "$1" $2 job -- true`
+
+	sh.run(try, url, "--cacert cert.pem --cert cert.pem --key key.pem").expect(0)
+	sh.run(try, url+"?cacert=cert.pem&cert=cert.pem&key=key.pem").expect(0)
+	sh.run(try, url, "--cacert cert.pem --timeout 3s").expect(69)
+	sh.run(try, url, "--cert cert.pem --key key.pem").expect(69, "certificate")
+	sh.run(try, url, "--cert cert.pem").expect(64, "needs both cert and key")
+	sh.run(try, url, "--cacert key.pem").expect(64, "no PEM certificate")
+	sh.run(try, deadAddr, "--cacert cert.pem").expect(64, "does not start with rediss")
+}
+
+// startTLSProxy returns the address of a proxy that requires mutual TLS. Both sides use the same self-signed
+// certificate, which it writes to cert.pem and key.pem.
+func startTLSProxy(sh *shell, target string) string {
+	t := sh.t
+	public, private, err := ed25519.GenerateKey(nil)
+	check(t, err)
+	template := &x509.Certificate{
+		Subject:     pkix.Name{CommonName: "test"},
+		NotAfter:    time.Now().Add(time.Hour),
+		IPAddresses: []net.IP{net.IPv4(127, 0, 0, 1)},
+	}
+	cert, err := x509.CreateCertificate(rand.Reader, template, template, public, private)
+	check(t, err)
+	key, err := x509.MarshalPKCS8PrivateKey(private)
+	check(t, err)
+
+	certPEM := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: cert})
+	sh.writeFile("cert.pem", string(certPEM))
+	sh.writeFile("key.pem", string(pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: key})))
+	trusted := x509.NewCertPool()
+	trusted.AppendCertsFromPEM(certPEM)
+
+	listener, err := tls.Listen("tcp", "127.0.0.1:0", &tls.Config{
+		Certificates: []tls.Certificate{{Certificate: [][]byte{cert}, PrivateKey: private}},
+		ClientAuth:   tls.RequireAndVerifyClientCert,
+		ClientCAs:    trusted,
+	})
+	check(t, err)
+	t.Cleanup(func() { listener.Close() })
+
+	go func() {
+		for {
+			client, err := listener.Accept()
+			if err != nil {
+				return
+			}
+			go relay(client, target)
+		}
+	}()
+	return listener.Addr().String()
+}
+
+func relay(client net.Conn, target string) {
+	defer client.Close()
+	server, err := net.Dial("tcp", target)
+	if err != nil {
+		return
+	}
+	defer server.Close()
+	go io.Copy(client, server)
+	io.Copy(server, client)
+}
+
+func TestInvalidUsageIsExplained(t *testing.T) {
+	sh := newShell(t, 1)
+	for command, want := range map[string]string{
+		`nonsense`:                             `unknown command "nonsense"`,
+		`show`:                                 "show takes one argument",
+		`show ""`:                              "the name of the lock is empty",
+		`show x --type lock`:                   `--type is "lock"`,
+		`show x --timeout soon`:                "expected a duration",
+		`show x --timeout 1ms`:                 "--timeout is 1ms; it must be at least 10ms",
+		`show x --restart-guard 1s`:            "--restart-guard is 1s; it must be at least 7s",
+		`show x -N redis+sentinel://localhost`: "needs the parameter master_name",
+		`show x -N redis+magic://localhost`:    `ends in "+magic"`,
+		`ls a b`:                               "quote it",
+		`watch x --interval 1ms`:               "at least 10ms",
+		`run x true`:                           "then --, then a command",
+		`run "" -- true`:                       "the name of the lock is empty",
+		`run -n -w 1 x -- true`:                "[nonblock wait]",
+		`run -w -1 x -- true`:                  "expected a duration",
+		`run -c 0 x -- true`:                   "--concurrency is 0",
+		`run -E 256 x -- true`:                 "between 0 and 255",
+		`run --expiry 0 x -- true`:             "--expiry must not be 0",
+		`run --expiry 1ms x -- true`:           "--expiry is 1ms; it must be at least 100ms",
+		`run --kill-after 1m x -- true`:        "at most half of --expiry",
+		`run --ask-signal NOISE x -- true`:     `--ask-signal is "NOISE"`,
+		`lock x --ttl 1h`:                      "the owner is missing",
+		`lock x --owner me`:                    `"ttl" not set`,
+		`lock x --owner me --ttl 1ms`:          "--ttl is 1ms; it must be at least 10ms",
+		`unlock x --owner me --force`:          "[force owner]",
+	} {
+		sh.run("redlatch "+command).expect(64, "redlatch: ", want)
+	}
+	sh.withEnv("REDLATCH_MIN_REPLICAS=many").run(`redlatch ls`).expect(64, "REDLATCH_MIN_REPLICAS")
+}

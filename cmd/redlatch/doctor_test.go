@@ -1,0 +1,103 @@
+//go:build unix
+
+package main
+
+import (
+	"net"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/redlatch/redlatch/conformance/redistest"
+)
+
+var durable = []string{"--appendonly", "yes", "--appendfsync", "always"}
+
+func TestDoctorSaysWhatWorksWhileNodesAreDown(t *testing.T) {
+	sh := newShell(t, 3)
+	redistest.NeedReal(t, sharedServers)
+	a, b, c := sh.nodes[0], sh.nodes[1], sh.nodes[2]
+	const mutexes, semaphores = "Mutexes and reader-writer locks ", "Semaphores "
+
+	sh.withNodes(a, deadAddr, c).run(`redlatch doctor`).
+		expect(1, "node 1 ("+deadAddr+"): unreachable", mutexes+"work", semaphores+"work").without("not safe")
+	sh.withNodes(deadAddr, b, c).run(`redlatch doctor`).
+		expect(2, "node 0 ("+deadAddr+"): unreachable", mutexes+"work", semaphores+"do not work").without("not safe")
+	sh.withNodes(a, deadAddr, "127.0.0.1:2").run(`redlatch doctor`).
+		expect(2, mutexes+"do not work", semaphores+"work").without("not safe")
+
+	var report struct {
+		Servers             []struct{ Reachable bool }
+		Mutexes, Semaphores struct{ Works bool }
+	}
+	sh.withNodes(hungAddr(t), b, c).run(`redlatch doctor --json --timeout 4s`).expect(2).decode(&report)
+	if len(report.Servers) != 3 || report.Servers[0].Reachable || !report.Mutexes.Works || report.Semaphores.Works {
+		t.Errorf("with the first node hung, got %+v", report)
+	}
+}
+
+func TestDoctorFindsServerListedTwice(t *testing.T) {
+	sh := newShell(t, 2)
+	redistest.NeedReal(t, sharedServers)
+	sh.withNodes(sh.nodes[0], sh.nodes[1], "redis://"+sh.nodes[0]+"/1").run(`redlatch doctor`).
+		expect(2, "same server as node")
+}
+
+func TestDoctorChecksConfiguration(t *testing.T) {
+	sh := newShell(t, 0)
+	server := startServer(t, durable...)
+	sh = sh.withNodes(server.Options().Addr)
+	set := func(name, value string) { check(t, server.ConfigSet(t.Context(), name, value).Err()) }
+
+	sh.run(`redlatch doctor`).expect(0, "primary", "appendfsync always").without("fix:")
+	sh.run(`redlatch doctor --restart-guard 1h`).expect(2, "the restart guard keeps it from granting locks")
+	sh.run(`redlatch doctor --min-replicas 1 --timeout 4s`).expect(2, "connected_slaves is 0")
+
+	set("appendfsync", "everysec")
+	sh.run(`redlatch doctor`).expect(1, "warning: a power failure")
+
+	set("maxmemory-policy", "allkeys-lru")
+	set("maxmemory", "100mb")
+	sh.run(`redlatch doctor`).expect(2, "unsafe: maxmemory-policy is allkeys-lru", "Locks are not safe")
+
+	set("maxmemory-policy", "noeviction")
+	set("maxmemory", "1")
+	sh.run(`redlatch doctor`).expect(2, "OOM", "do not work")
+
+	set("maxmemory", "0")
+	host, port, _ := net.SplitHostPort(deadAddr)
+	check(t, server.Do(t.Context(), "REPLICAOF", host, port).Err())
+	sh.run(`redlatch doctor`).expect(2, "this is a replica")
+}
+
+func TestDoctorChecksPermissions(t *testing.T) {
+	sh := newShell(t, 0)
+	server := startServer(t, durable...)
+	allowAll := []any{"ACL", "SETUSER", "app", "reset", "on", ">secret", "~*", "+@all"}
+	if server.Do(t.Context(), append(allowAll, "allchannels")...).Err() == nil { // Redis 6.0 has no such rule
+		allowAll = append(allowAll, "allchannels")
+	}
+	sh = sh.withNodes("redis://app:secret@" + server.Options().Addr)
+
+	for _, tt := range []struct {
+		rules string
+		code  int
+		want  []string
+	}{
+		{"-hincrby", 2, []string{"error: scripts cannot run HINCRBY"}},
+		{"-evalsha", 2, []string{"error: cannot run scripts: NOPERM"}},
+		{"resetkeys ~other:*", 2, []string{"error: cannot run scripts: NOPERM"}},
+		{"resetpass >other", 2, []string{"WRONGPASS"}},
+		{"-publish -subscribe", 1, []string{"warning: scripts cannot run PUBLISH", "warning: cannot subscribe"}},
+		{"-info", 3, []string{"unknown: INFO is denied"}},
+		{"-config", 3, []string{"unknown: CONFIG GET is denied"}},
+		{"resetkeys ~" + sh.prefix + "* ~{" + sh.prefix + "*", 0, nil},
+	} {
+		command := slices.Clone(allowAll)
+		for rule := range strings.FieldsSeq(tt.rules) {
+			command = append(command, rule)
+		}
+		check(t, server.Do(t.Context(), command...).Err())
+		sh.run(`redlatch doctor # with `+tt.rules).expect(tt.code, tt.want...).without("unreachable")
+	}
+}

@@ -1,0 +1,58 @@
+package cli
+
+import (
+	"os"
+	"regexp"
+	"strings"
+	"testing"
+)
+
+func TestPatternWildcards(t *testing.T) {
+	for _, tt := range []struct {
+		pattern, name string
+		matches       bool
+	}{
+		{"*", "a/b\nc", true},
+		{"*", "\xff", true},
+		{"jobs/*", "jobs/a/b", true},
+		{"jobs/*", "old/jobs/a", false},
+		{"a?c", "aüc", true},
+		{"a?c", "ac", false},
+		{"[a].(b+)", "[a].(b+)", true},
+		{"a.c", "abc", false},
+		{`a\*`, `a\b`, true},
+	} {
+		matcher, err := compilePattern(tt.pattern)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := matcher.MatchString(tt.name); got != tt.matches {
+			t.Errorf("matching %q against %q returned %v", tt.name, tt.pattern, got)
+		}
+	}
+}
+
+func TestDocumentedCommandLinesParse(t *testing.T) {
+	page, err := os.ReadFile("../../../../docs/cli.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	commandLine := regexp.MustCompile(`(?m)^(?:\$ | *)redlatch ([^#&|\n]*)`)
+	matches := commandLine.FindAllStringSubmatch(string(page)+runExamples+"\n"+lockExamples, -1)
+	if len(matches) < 20 {
+		t.Errorf("found only %d command lines", len(matches))
+	}
+
+	for _, match := range matches {
+		cmd, args, err := NewCommand().Find(strings.Fields(match[1]))
+		if err == nil {
+			err = cmd.ParseFlags(args)
+		}
+		if err == nil {
+			err = cmd.ValidateArgs(cmd.Flags().Args())
+		}
+		if err != nil {
+			t.Errorf("%s: %v", match[0], err)
+		}
+	}
+}

@@ -1,0 +1,203 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"net/url"
+	"os"
+	"strings"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+	"github.com/spf13/cobra"
+
+	"github.com/redlatch/redlatch"
+	"github.com/redlatch/redlatch/adapters/goredis"
+)
+
+const defaultExpiry = 30 * time.Second
+
+// A session is an app with clients for its nodes.
+type session struct {
+	*app
+	locks *redlatch.Provider
+	nodes []node
+
+	warned map[string]bool // see warnOnce
+}
+
+type node struct {
+	addr   string // the host, port and database, or the path of the socket
+	client redis.UniversalClient
+}
+
+// withSession turns action into the RunE of a command.
+func (a *app) withSession(
+	action func(ctx context.Context, s *session, args []string) error,
+) func(*cobra.Command, []string) error {
+	return func(cmd *cobra.Command, args []string) error {
+		s, err := a.openSession()
+		if err != nil {
+			return err
+		}
+		defer s.close()
+		return action(cmd.Context(), s, args)
+	}
+}
+
+// openSession creates the clients and the provider. It does not contact the nodes.
+func (a *app) openSession() (*session, error) {
+	urls, err := a.findNodes()
+	if err != nil {
+		return nil, err
+	}
+	redis.SetLogger(discardLogger{}) // the errors that it would log are also returned
+
+	s := &session{app: a, warned: map[string]bool{}}
+	var scripters []redlatch.Scripter
+	for i, text := range urls {
+		n, err := a.newNode(text)
+		if err != nil {
+			return nil, fmt.Errorf("node %d: %w", i, err)
+		}
+		s.nodes = append(s.nodes, n)
+		scripters = append(scripters, goredis.New(n.client))
+	}
+
+	// The library rejects an expiry above the restart guard, even for commands that acquire nothing.
+	if guard := a.options.RestartGuard; a.options.Expiry == 0 && guard != 0 {
+		a.options.Expiry = min(defaultExpiry, guard)
+	}
+	s.locks, err = redlatch.New(&a.options, scripters...)
+	return s, err
+}
+
+// close waits for the releases that are still in flight, which takes at most --timeout.
+func (s *session) close() {
+	_ = s.locks.Close() // it fails only for leases that are still held, and there are none
+	for _, n := range s.nodes {
+		_ = n.client.Close()
+	}
+}
+
+func (s *session) quorum() int { return len(s.nodes)/2 + 1 }
+
+func (s *session) nodeError(index int, err error) error {
+	return &redlatch.NodeError{Node: index, Addr: s.nodes[index].addr, Err: err}
+}
+
+func (a *app) newNode(text string) (node, error) {
+	u, err := parseNodeURL(text)
+	if err != nil {
+		return node{}, err
+	}
+	files := a.tls.overrideFrom(u)
+	scheme, topology, _ := strings.Cut(u.Scheme, "+")
+	u.Scheme = scheme
+
+	client, err := newClient(topology, u.String(), files, a.options.Timeout)
+	return node{addr: u.Host + u.Path, client: client}, err
+}
+
+// newClient returns a client that leaves retries to the library, and so reports a dead node at once.
+func newClient(topology, rawURL string, files tlsFiles, timeout time.Duration) (redis.UniversalClient, error) {
+	const noRetries = -1
+
+	switch topology {
+	case "":
+		opts, err := redis.ParseURL(rawURL)
+		if err != nil {
+			return nil, err
+		}
+		opts.ContextTimeoutEnabled, opts.DialerRetries, opts.MaxRetries = true, 1, noRetries
+		opts.DialTimeout, opts.ReadTimeout = timeout, timeout
+		if err := files.addTo(opts.TLSConfig); err != nil {
+			return nil, err
+		}
+		return redis.NewClient(opts), nil
+
+	case "sentinel":
+		opts, err := redis.ParseFailoverURL(rawURL)
+		if err != nil {
+			return nil, err
+		}
+		if opts.MasterName == "" {
+			return nil, errors.New("a Sentinel URL needs the parameter master_name")
+		}
+		opts.ContextTimeoutEnabled, opts.DialerRetries, opts.MaxRetries = true, 1, noRetries
+		opts.DialTimeout, opts.ReadTimeout = timeout, timeout
+		if err := files.addTo(opts.TLSConfig); err != nil {
+			return nil, err
+		}
+		return redis.NewFailoverClient(opts), nil
+
+	case "cluster":
+		opts, err := redis.ParseClusterURL(rawURL)
+		if err != nil {
+			return nil, err
+		}
+		opts.ContextTimeoutEnabled, opts.DialerRetries, opts.MaxRetries = true, 1, noRetries
+		opts.DialTimeout, opts.ReadTimeout = timeout, timeout
+		if err := files.addTo(opts.TLSConfig); err != nil {
+			return nil, err
+		}
+		return redis.NewClusterClient(opts), nil
+
+	default:
+		return nil, fmt.Errorf("the URL scheme ends in %q; expected +sentinel or +cluster", "+"+topology)
+	}
+}
+
+// tlsFiles names the files for servers with a private certificate authority, or that ask for a client
+// certificate.
+type tlsFiles struct{ caCert, cert, key string }
+
+// overrideFrom returns f with the files that u names, and removes those parameters from u.
+func (f tlsFiles) overrideFrom(u *url.URL) tlsFiles {
+	query := u.Query()
+	for parameter, file := range map[string]*string{"cacert": &f.caCert, "cert": &f.cert, "key": &f.key} {
+		*file = cmp.Or(query.Get(parameter), *file)
+		query.Del(parameter)
+	}
+	u.RawQuery = query.Encode()
+	return f
+}
+
+// addTo loads the files into config, which is nil if the URL does not ask for TLS.
+func (f tlsFiles) addTo(config *tls.Config) error {
+	switch {
+	case f == tlsFiles{}:
+		return nil
+	case config == nil:
+		return errors.New("certificates were given, but the URL does not start with rediss")
+	case (f.cert == "") != (f.key == ""):
+		return errors.New("a client certificate needs both cert and key")
+	}
+
+	if f.caCert != "" {
+		pem, err := os.ReadFile(f.caCert)
+		if err != nil {
+			return err
+		}
+		config.RootCAs = x509.NewCertPool()
+		if !config.RootCAs.AppendCertsFromPEM(pem) {
+			return fmt.Errorf("%s contains no PEM certificate", f.caCert)
+		}
+	}
+	if f.cert != "" {
+		certificate, err := tls.LoadX509KeyPair(f.cert, f.key)
+		if err != nil {
+			return fmt.Errorf("cannot load the client certificate: %w", err)
+		}
+		config.Certificates = []tls.Certificate{certificate}
+	}
+	return nil
+}
+
+type discardLogger struct{}
+
+func (discardLogger) Printf(context.Context, string, ...any) {}

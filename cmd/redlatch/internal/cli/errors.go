@@ -1,0 +1,132 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"syscall"
+
+	"github.com/redlatch/redlatch"
+	"github.com/redlatch/redlatch/internal/failure"
+	"github.com/redlatch/redlatch/owned"
+)
+
+// Exit codes. Those from 64 to 76 avoid the ones that commands commonly use, and follow sysexits.h where it has
+// a fitting meaning. 126 and 127 are the shell's.
+const (
+	exitNotLocked     = 1
+	exitUsage         = 64
+	exitUnavailable   = 69
+	exitAlreadyOwned  = 73
+	exitHeld          = 75
+	exitLost          = 76
+	exitCannotExecute = 126
+	exitNotFound      = 127
+)
+
+// An exitError sets the exit code. If err is nil, nothing is printed.
+type exitError struct {
+	code int
+	err  error
+}
+
+func exitWith(code int) error { return &exitError{code: code} }
+
+func exitErrorf(code int, format string, args ...any) error {
+	return &exitError{code, fmt.Errorf(format, args...)}
+}
+
+func (e *exitError) Unwrap() error { return e.err }
+
+func (e *exitError) Error() string {
+	if e.err == nil {
+		return ""
+	}
+	return e.err.Error()
+}
+
+// A signalError means that a signal has ended this program, or the command that it ran.
+type signalError struct{ signal syscall.Signal }
+
+func (e signalError) Error() string { return e.signal.String() }
+
+func exitCode(err error) int {
+	var exit *exitError
+	var held *owned.HeldError
+	switch {
+	case errors.As(err, &exit):
+		return exit.code
+	case errors.Is(err, redlatch.ErrInvalid):
+		return exitUsage
+	case errors.As(err, &held) && held.SameOwner:
+		return exitAlreadyOwned
+	case errors.Is(err, redlatch.ErrNotAcquired):
+		return exitHeld
+	case errors.Is(err, redlatch.ErrLost):
+		return exitLost
+	case errors.Is(err, owned.ErrNotLocked), errors.Is(err, redlatch.ErrReleased):
+		return exitNotLocked
+	case isOutage(err):
+		return exitUnavailable
+	default: // the errors of cobra, and of our own checks on the command line
+		return exitUsage
+	}
+}
+
+// isOutage reports whether err is about nodes that failed or did not reply.
+func isOutage(err error) bool {
+	var nodeErr *redlatch.NodeError
+	return errors.As(err, &nodeErr) || errors.Is(err, context.DeadlineExceeded)
+}
+
+// isWrongType reports whether a node found the lock's key in use for something else.
+func isWrongType(err error) bool {
+	return failure.Any(err, func(e *redlatch.NodeError) bool { return failure.HasCode(e, "WRONGTYPE") })
+}
+
+// reportError prints err, and returns the exit code for it.
+func (a *app) reportError(err error) int {
+	var signaled signalError
+	switch {
+	case err == nil:
+		return 0
+	case errors.As(err, &signaled):
+		return 128 + int(signaled.signal)
+	}
+
+	code, text := exitCode(err), message(err)
+	switch {
+	case text == "":
+	case a.json:
+		report := struct {
+			Error string `json:"error"`
+			Code  int    `json:"code"`
+			Owner string `json:"owner,omitzero"`
+		}{Error: text, Code: code}
+		if held := (*owned.HeldError)(nil); errors.As(err, &held) {
+			report.Owner = held.Holder.Owner
+		}
+		_ = a.stderr.printJSON(report)
+	default:
+		fmt.Fprintln(a.stderr, "redlatch:", text)
+	}
+	return code
+}
+
+// message returns the text of err, adapted from the library's point of view to the command's.
+func message(err error) string {
+	return messageReplacer.Replace(strings.TrimPrefix(err.Error(), "redlatch: "))
+}
+
+var messageReplacer = strings.NewReplacer(
+	": redlatch: ", ": ",
+	"\nredlatch: ", "; ",
+	"LockOptions.TTL", "--ttl",
+	"Options.Expiry", "--expiry",
+	"Options.Label", "--label",
+	"Options.MinReplicas", "--min-replicas",
+	"Options.RestartGuard", "--restart-guard",
+	"Options.Timeout", "--timeout",
+	"Options.TokenRetention", "--token-retention",
+)

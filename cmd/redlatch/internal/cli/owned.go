@@ -1,0 +1,210 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/redlatch/redlatch"
+	"github.com/redlatch/redlatch/internal/backoff"
+	"github.com/redlatch/redlatch/internal/failure"
+	"github.com/redlatch/redlatch/owned"
+)
+
+const lockHelp = `Acquire a lock on behalf of an owner, and exit.
+
+The lock belongs to the owner rather than to a process, so a later step of a CI pipeline can renew or unlock it.
+Nothing extends it, and nothing stops the owner's work when the TTL ends. It excludes redlatch run, and programs
+that use the mutex with the same name.
+
+With --wait, it polls about once a second. It does not join the lock's queue, so waiters in the queue go first.
+
+    0   the lock was acquired
+    73  this owner already holds the lock, and its TTL is unchanged
+    75  someone else holds the lock`
+
+const lockExamples = `  export REDLATCH_OWNER=pipeline-4711
+  redlatch lock deploy/prod --ttl 30m --wait 10m
+  redlatch renew deploy/prod --ttl 30m
+  redlatch unlock deploy/prod`
+
+const renewHelp = `Set the remaining TTL of an owned lock, which may be longer or shorter than before.
+
+It never acquires the lock.
+
+    0   the lock was renewed
+    1   the lock is not held, because it has expired or was unlocked or revoked
+    75  someone else holds the lock`
+
+const unlockHelp = `Release an owned lock.
+
+With --force, it releases the lock whoever owns it. To take a lock away from a running process, use revoke.
+
+    0   the lock was released
+    1   the lock is not held, because it has expired or was unlocked
+    75  someone else holds the lock`
+
+// ownedFlags holds the flags that the commands on owned locks share.
+type ownedFlags struct {
+	owner string
+	ttl   time.Duration
+}
+
+func (f *ownedFlags) addOwner(cmd *cobra.Command) {
+	cmd.Flags().StringVar(&f.owner, "owner", "", "who the lock belongs to, such as the ID of a pipeline")
+	allowEnvironment(cmd.Flags(), "owner")
+}
+
+func (f *ownedFlags) addTTL(cmd *cobra.Command) {
+	cmd.Flags().Var(newDuration(&f.ttl, 0), "ttl", "how long from now the lock expires")
+	_ = cmd.MarkFlagRequired("ttl") // the flag exists
+}
+
+var errNoOwner = errors.New("the owner is missing; use --owner or set REDLATCH_OWNER")
+
+func (s *session) ownedLock(name string) *owned.Lock { return owned.New(s.locks.Client(), name) }
+
+func (a *app) lockCommand() *cobra.Command {
+	cmd := &cobra.Command{
+		Use:     "lock NAME --owner OWNER --ttl DURATION",
+		Short:   "Acquire a lock that another process can renew or unlock",
+		Long:    lockHelp,
+		Example: lockExamples,
+		Args:    oneLockName,
+	}
+	var f ownedFlags
+	f.addOwner(cmd)
+	f.addTTL(cmd)
+	var wait time.Duration
+	cmd.Flags().VarP(newDuration(&wait, 0), "wait", "w", "how long to wait for the lock, or for the nodes")
+	data := cmd.Flags().String("data", "", "`text` to store with the lock, for redlatch show --data")
+
+	cmd.RunE = a.withSession(func(ctx context.Context, s *session, args []string) error {
+		if f.owner == "" {
+			return errNoOwner
+		}
+		record, err := s.retryAcquire(ctx, wait, func() (owned.Record, error) {
+			return s.ownedLock(args[0]).Acquire(ctx, f.owner, f.ttl, []byte(*data))
+		})
+		if err != nil {
+			return err
+		}
+		return a.printRecord("locked", args[0], record)
+	})
+	return cmd
+}
+
+// retryAcquire calls acquire until it succeeds, fails for good, or has been tried for the given time. It never
+// interrupts a call, which would leave its outcome in doubt.
+func (s *session) retryAcquire(
+	ctx context.Context, wait time.Duration, acquire func() (owned.Record, error),
+) (owned.Record, error) {
+	deadline := time.Now().Add(wait)
+	var lastOutage error
+
+	for attempt := 0; ; attempt++ {
+		record, err := acquire()
+
+		var held *owned.HeldError
+		switch isHeld := errors.As(err, &held); {
+		case isHeld && !held.SameOwner:
+			s.warnIfWaiting(deadline, "holder "+held.Holder.Owner, err)
+		case isHeld && lastOutage != nil:
+			// This may be our own failed attempt, which the library is still releasing.
+			err = lastOutage
+		case failure.Any(err, (*redlatch.NodeError).Temporary) && ctx.Err() == nil:
+			lastOutage = err
+			s.warnIfWaiting(deadline, "outage", err)
+		default:
+			return record, err
+		}
+
+		remaining := time.Until(deadline)
+		if remaining <= 0 {
+			return record, err
+		}
+		if !backoff.Sleep(ctx, min(backoff.Delay(0, attempt), remaining)) {
+			return record, ctx.Err()
+		}
+	}
+}
+
+func (s *session) warnIfWaiting(deadline time.Time, subject string, err error) {
+	if time.Now().Before(deadline) {
+		s.warnOnce(subject, "waiting: %s", message(err))
+	}
+}
+
+func (a *app) renewCommand() *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "renew NAME --owner OWNER --ttl DURATION",
+		Short: "Set the remaining TTL of an owned lock",
+		Long:  renewHelp,
+		Args:  oneLockName,
+	}
+	var f ownedFlags
+	f.addOwner(cmd)
+	f.addTTL(cmd)
+
+	cmd.RunE = a.withSession(func(ctx context.Context, s *session, args []string) error {
+		if f.owner == "" {
+			return errNoOwner
+		}
+		record, err := s.ownedLock(args[0]).Renew(ctx, f.owner, f.ttl)
+		if err != nil {
+			return err
+		}
+		return a.printRecord("renewed", args[0], record)
+	})
+	return cmd
+}
+
+func (a *app) unlockCommand() *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "unlock NAME {--owner OWNER | --force}",
+		Short: "Release an owned lock",
+		Long:  unlockHelp,
+		Args:  oneLockName,
+	}
+	var f ownedFlags
+	f.addOwner(cmd)
+	force := cmd.Flags().Bool("force", false, "release the lock whoever owns it")
+	cmd.MarkFlagsMutuallyExclusive("owner", "force")
+
+	cmd.RunE = a.withSession(func(ctx context.Context, s *session, args []string) (err error) {
+		lock, record := s.ownedLock(args[0]), owned.Record{Owner: f.owner}
+		switch {
+		case *force:
+			record, err = lock.ForceRelease(ctx)
+			if errors.Is(err, redlatch.ErrNotAcquired) {
+				err = exitErrorf(exitHeld, "%q is held by a process rather than an owner; use redlatch revoke", args[0])
+			}
+		case f.owner == "":
+			err = errNoOwner
+		default:
+			err = lock.Release(ctx, f.owner)
+		}
+		if err != nil {
+			return err
+		}
+
+		result := ownedResult{Name: args[0], Owner: record.Owner}
+		return a.printResult(result, "unlocked %q, which was owned by %q", result.Name, result.Owner)
+	})
+	return cmd
+}
+
+// An ownedResult is the JSON output of the commands on owned locks. It never has the lock's data.
+type ownedResult struct {
+	Name       string    `json:"name"`
+	Owner      string    `json:"owner"`
+	Token      int64     `json:"token,omitzero"`
+	ValidUntil time.Time `json:"valid_until,omitzero"`
+}
+
+func (a *app) printRecord(verb, name string, r owned.Record) error {
+	return a.printResult(ownedResult{name, r.Owner, r.Token, r.ValidUntil},
+		"%s %q for %q until %s, with token %d", verb, name, r.Owner, r.ValidUntil.Format(time.DateTime), r.Token)
+}

@@ -1,0 +1,142 @@
+package cli
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/redlatch/redlatch/admin"
+)
+
+const askHelp = `Ask the holders of a lock to release it.
+
+The request reaches programs that use Lease.ReleaseRequested, and commands under redlatch run --ask-signal. They
+are free to ignore it. The exit code is 1 if the lock has no holder that could receive it.`
+
+const revokeHelp = `Take a lock away from its holder.
+
+The holder can no longer extend the lock, and finds out at its next extension, or at once if it listens for
+requests as redlatch run does. Others get the lock when the holder releases it or when it expires, so there are
+never two holders.
+
+With --now the lock is free at once. The next holder may then start while the revoked one is still working.
+
+Without --holder, it fails with a list of the holders to choose from. The exit code is 1 if there are none.`
+
+func (a *app) askCommand() *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "ask NAME",
+		Short: "Ask the holders of a lock to release it",
+		Long:  askHelp,
+		Args:  oneLockName,
+	}
+	lockType := addTypeFlag(cmd)
+
+	cmd.RunE = a.withSession(func(ctx context.Context, s *session, args []string) error {
+		snapshots, err := s.lookUp(ctx, *lockType, args[0])
+		if err != nil {
+			return err
+		}
+
+		var asked []admin.Holder
+		var names []string
+		for _, snap := range snapshots {
+			holders := slices.DeleteFunc(snap.holders(), cannotReceiveRequests)
+			if len(holders) == 0 {
+				continue
+			}
+			if err := admin.RequestRelease(ctx, snap.lock); err != nil {
+				return err
+			}
+			asked, names = append(asked, holders...), append(names, snap.listHolders(holders))
+		}
+
+		if len(asked) == 0 {
+			return exitErrorf(exitNotLocked, "there is no process to ask: %s", summarize(args[0], snapshots))
+		}
+		return a.printResult(map[string]any{"asked": asked}, "asked %s to release %q", strings.Join(names, ", "), args[0])
+	})
+	return cmd
+}
+
+func cannotReceiveRequests(h admin.Holder) bool {
+	return h.Foreign || h.Revoked || h.Released || isOwned(h)
+}
+
+func (a *app) revokeCommand() *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "revoke NAME --holder HOLDER",
+		Short: "Take a lock away from its holder",
+		Long:  revokeHelp,
+		Args:  oneLockName,
+	}
+	lockType := addTypeFlag(cmd)
+	holder := cmd.Flags().String("holder", "", "the holder's ID, or its label or owner if that is unambiguous")
+	now := cmd.Flags().Bool("now", false, "free the lock at once, at the risk of two holders")
+
+	cmd.RunE = a.withSession(func(ctx context.Context, s *session, args []string) error {
+		snapshots, err := s.lookUp(ctx, *lockType, args[0])
+		if err != nil {
+			return err
+		}
+		snap, h, err := findHolder(args[0], snapshots, *holder)
+		if err != nil {
+			return err
+		}
+		return s.revoke(ctx, snap, h, *now)
+	})
+	return cmd
+}
+
+func (s *session) revoke(ctx context.Context, snap *snapshot, h admin.Holder, now bool) error {
+	revoke, consequence := admin.Revoke, "it stays locked until the holder releases it or it expires"
+	switch {
+	case now && h.Released:
+		revoke, consequence = admin.RevokeNow, "its minimum hold time is canceled"
+	case now:
+		revoke, consequence = admin.RevokeNow, "the holder may keep working until it finds out"
+	case h.Released:
+		return fmt.Errorf("%s has already released %q; use --now to cancel its minimum hold time",
+			snap.nameOf(h), snap.Name)
+	case !h.Until.IsZero():
+		consequence += fmt.Sprintf(", in %v", roughly(time.Until(h.Until)))
+	}
+
+	if err := revoke(ctx, snap.lock, h.ID); err != nil {
+		return err
+	}
+	return s.printResult(map[string]any{"revoked": h}, "revoked %q from %s; %s", snap.Name, snap.nameOf(h), consequence)
+}
+
+// findHolder returns the one holder whose ID, label or owner is wanted.
+func findHolder(name string, snapshots []*snapshot, wanted string) (*snapshot, admin.Holder, error) {
+	var matchedLock *snapshot
+	var matches []admin.Holder
+	var allIDs string
+	for _, snap := range snapshots {
+		for _, h := range snap.Holders {
+			allIDs += "\n  " + quoteIfNeeded(h.ID)
+			names := []string{h.ID, quoteIfNeeded(h.ID), h.Label, snap.ownerOf(h)}
+			if wanted != "" && slices.Contains(names, wanted) {
+				matchedLock, matches = snap, append(matches, h)
+			}
+		}
+	}
+
+	var err error
+	switch {
+	case len(matches) == 1:
+		return matchedLock, matches[0], nil
+	case allIDs == "":
+		err = exitErrorf(exitNotLocked, "%q has no holder", name)
+	case wanted == "":
+		err = fmt.Errorf("choose a holder of %q with --holder:%s", name, allIDs)
+	default:
+		err = fmt.Errorf("%q matches %d holders of %q; choose one of these:%s", wanted, len(matches), name, allIDs)
+	}
+	return nil, admin.Holder{}, err
+}

@@ -1,0 +1,121 @@
+// Package cli implements the subcommands of redlatch.
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"runtime"
+	"runtime/debug"
+	"syscall"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/redlatch/redlatch"
+	"github.com/redlatch/redlatch/cmd/redlatch/internal/guardian"
+)
+
+const rootHelp = `Run commands under distributed locks on Redis, and inspect and revoke locks.
+
+A node is one independent Redis deployment. The nodes come from --node, or else from the variable REDLATCH_NODES
+(separated by spaces or commas), or else from the file /etc/redlatch/nodes (one per line; REDLATCH_NODES_FILE
+names another file). All clients must list the same nodes, and semaphores use only the first. Keep passwords in
+the file, because other users can see a program's arguments. A node has one of these forms:
+
+    host:6379
+    redis://user:password@host:6379/0
+    rediss://host:6379?cacert=ca.pem&cert=client.pem&key=client.key
+    unix:///run/redis.sock
+    redis+sentinel://host:26379?master_name=main&addr=host2:26379
+    redis+cluster://host:6379?addr=host2:6379
+
+Durations look like 500ms or 1m30s, and a plain number means seconds. These exit codes are common to all commands:
+
+    64  invalid usage or configuration
+    69  too many nodes failed
+    75  another client holds the lock`
+
+// An app holds the global flags and the output streams.
+type app struct {
+	nodeURLs []string
+	tls      tlsFiles
+	options  redlatch.Options
+	json     bool
+
+	stdout, stderr escapingWriter
+}
+
+func newApp() *app {
+	return &app{stdout: escapingWriter{os.Stdout}, stderr: escapingWriter{os.Stderr}}
+}
+
+// Main runs the command line in os.Args, and returns the exit code.
+func Main() int {
+	ctx, cancel := context.WithCancelCause(context.Background())
+	defer cancel(nil)
+	signals := make(chan os.Signal, 1)
+	guardian.Notify(signals, guardian.TerminationSignals...)
+	go func() { cancel(signalError{(<-signals).(syscall.Signal)}) }()
+
+	a := newApp()
+	err := a.rootCommand().ExecuteContext(ctx)
+	if errors.Is(err, context.Canceled) && ctx.Err() != nil {
+		err = context.Cause(ctx)
+	}
+
+	// A shell leaves a loop after Ctrl-C only if its child died of the signal.
+	if errors.Is(err, signalError{syscall.SIGINT}) {
+		guardian.Raise(syscall.SIGINT)
+	}
+	return a.reportError(err)
+}
+
+// NewCommand returns the tree of commands, for generating documentation.
+func NewCommand() *cobra.Command { return newApp().rootCommand() }
+
+func (a *app) rootCommand() *cobra.Command {
+	cmd := &cobra.Command{
+		Use:               "redlatch",
+		Short:             "Run commands under distributed locks on Redis",
+		Long:              rootHelp,
+		Version:           version(),
+		SilenceUsage:      true,
+		SilenceErrors:     true,
+		PersistentPreRunE: func(cmd *cobra.Command, _ []string) error { return applyEnvironment(cmd.Flags()) },
+	}
+
+	flags, opts := cmd.PersistentFlags(), &a.options
+	flags.StringArrayVarP(&a.nodeURLs, "node", "N", nil, "`URL` of a node; repeat the flag for each node")
+	flags.StringVar(&a.tls.caCert, "cacert", "", "PEM `file` with the certificate authorities to trust")
+	flags.StringVar(&a.tls.cert, "cert", "", "PEM `file` with a client certificate")
+	flags.StringVar(&a.tls.key, "key", "", "PEM `file` with the client certificate's key")
+	flags.BoolVar(&a.json, "json", false, "print results and errors as JSON, one object per line")
+
+	flags.StringVar(&opts.KeyPrefix, "prefix", "", "prefix of the locks' keys")
+	flags.Var(newDuration(&opts.RestartGuard, 0), "restart-guard", "how long a restarted node grants no locks")
+	flags.Var(newDuration(&opts.TokenRetention, 5*time.Second), "token-retention",
+		"how long an idle lock's fencing token is kept")
+	flags.IntVar(&opts.MinReplicas, "min-replicas", 0, "how many replicas must acknowledge a lock")
+	flags.Var(newDuration(&opts.Timeout, 3*time.Second), "timeout", "how long a node has to reply")
+	flags.StringVar(&opts.Label, "label", "", "how this process is shown to operators, instead of host/PID")
+	allowEnvironment(flags, "prefix", "restart-guard", "token-retention", "min-replicas", "timeout", "label")
+
+	cmd.AddCommand(
+		a.runCommand(),
+		a.lockCommand(), a.renewCommand(), a.unlockCommand(),
+		a.listCommand(), a.showCommand(), a.watchCommand(),
+		a.askCommand(), a.revokeCommand(),
+		a.doctorCommand(),
+	)
+	return cmd
+}
+
+func version() string {
+	version := "(unknown)"
+	if info, ok := debug.ReadBuildInfo(); ok && info.Main.Version != "" {
+		version = info.Main.Version
+	}
+	return fmt.Sprintf("%s %s %s/%s", version, runtime.Version(), runtime.GOOS, runtime.GOARCH)
+}

@@ -1,0 +1,272 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"os/exec"
+	"strconv"
+	"syscall"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/redlatch/redlatch"
+	"github.com/redlatch/redlatch/cmd/redlatch/internal/guardian"
+)
+
+const runHelp = `Run a command while holding a lock, and exit with the command's exit code.
+
+The command does not outlive the lock. If the lock cannot be extended, because the nodes are down or redlatch was
+stopped or killed, the command and its descendants get SIGTERM, and then SIGKILL before anyone else can acquire
+the lock. Processes that the command leaves running are terminated too.
+
+The command's environment has REDLATCH_LOCK (the name), REDLATCH_TOKEN (the fencing token, or 0 for a reader) and
+REDLATCH_SLOT (the slot in a semaphore, or -1). These exit codes come from redlatch rather than the command:
+
+    69   the nodes were unavailable, so the command did not run
+    75   another client holds the lock, so the command did not run
+    76   the lock was lost, or the command was terminated by --hold-at-most
+    126  the command cannot be executed
+    127  the command was not found`
+
+const runExamples = `  redlatch run -n nightly-report -- ./report.sh   # skip it if it is running elsewhere
+  redlatch run -w 30s deploy -- make deploy       # wait for up to 30 seconds
+  redlatch run -c 3 scan -- ./scan.sh             # at most three at a time`
+
+const defaultKillAfter = 5 * time.Second
+
+// A job is a command that is to run under a lock.
+type job struct {
+	name    string
+	command []string
+
+	shared, exclusive bool
+	permits           int
+
+	nonblock         bool
+	wait             time.Duration // 0 for no limit
+	outageTimeout    time.Duration // 0 for no limit
+	quiet            bool
+	conflictExitCode int
+
+	holdAtLeast, holdAtMost time.Duration
+	killAfter               time.Duration
+	leaveRunning            bool
+	askSignalName           string
+	askSignal               os.Signal // nil if requests to release are ignored
+}
+
+func (a *app) runCommand() *cobra.Command {
+	j := &job{}
+	cmd := &cobra.Command{
+		Use:     "run [flags] NAME -- COMMAND [ARG...]",
+		Short:   "Run a command while holding a lock",
+		Long:    runHelp,
+		Example: runExamples,
+		Args: func(cmd *cobra.Command, args []string) error {
+			if len(args) < 2 || cmd.ArgsLenAtDash() != 1 {
+				return errors.New("run takes the name of a lock, then --, then a command")
+			}
+			return checkLockName(args[0])
+		},
+	}
+
+	flags := cmd.Flags()
+	flags.BoolVarP(&j.shared, "shared", "s", false, "acquire the read side of a reader-writer lock, not a mutex")
+	flags.BoolVarP(&j.exclusive, "exclusive", "x", false, "acquire the write side of a reader-writer lock")
+	flags.IntVarP(&j.permits, "concurrency", "c", 0, "acquire one permit of a semaphore that has this many")
+	cmd.MarkFlagsMutuallyExclusive("shared", "exclusive", "concurrency")
+
+	flags.BoolVarP(&j.nonblock, "nonblock", "n", false, "fail instead of waiting")
+	flags.VarP(newDuration(&j.wait, 0), "wait", "w", "how long to wait for the lock (default forever)")
+	cmd.MarkFlagsMutuallyExclusive("nonblock", "wait")
+	flags.Var(newDuration(&j.outageTimeout, 30*time.Second), "outage-timeout",
+		"stop waiting when the nodes have been failing for this long; 0 means never")
+	flags.BoolVarP(&j.quiet, "quiet", "q", false, "print nothing while waiting, or if another client holds the lock")
+	flags.IntVarP(&j.conflictExitCode, "conflict-exit-code", "E", exitHeld,
+		"the exit code if another client holds the lock")
+
+	flags.Var(newDuration(&a.options.Expiry, 0), "expiry",
+		"how long the lock outlasts a crash (default 30s, or --restart-guard if that is less)")
+	flags.Var(newDuration(&j.holdAtLeast, 0), "hold-at-least", "keep others out for this long, even after the command")
+	flags.Var(newDuration(&j.holdAtMost, 0), "hold-at-most", "terminate the command after this long")
+	flags.Var(newDuration(&j.killAfter, 0), "kill-after",
+		"the time from SIGTERM to SIGKILL (default 5s, or a third of --expiry if that is less)")
+	flags.BoolVar(&j.leaveRunning, "leave-running", false, "spare the processes that the command leaves running")
+	flags.StringVar(&j.askSignalName, "ask-signal", "", "`signal` to send the command on redlatch ask, such as TERM")
+
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		j.name, j.command = args[0], args[1:]
+		j.nonblock = j.nonblock || (flags.Changed("wait") && j.wait == 0)
+		switch {
+		case flags.Changed("concurrency") && j.permits < 1:
+			return fmt.Errorf("--concurrency is %d; it must be at least 1", j.permits)
+		case flags.Changed("expiry") && a.options.Expiry == 0:
+			return errors.New("--expiry must not be 0")
+		}
+		return a.run(cmd.Context(), j)
+	}
+	return cmd
+}
+
+// validate checks the job, and fills in the fields that depend on others.
+func (j *job) validate(expiry time.Duration) error {
+	// A healthy lock has two thirds of its expiry left when it is extended.
+	if limit := expiry / 2; j.killAfter > limit {
+		return fmt.Errorf("--kill-after is %v; it must be at most half of --expiry, %v", j.killAfter, limit)
+	}
+	if j.killAfter == 0 {
+		j.killAfter = min(defaultKillAfter, expiry/3)
+	}
+
+	if j.conflictExitCode < 0 || j.conflictExitCode > 255 {
+		return fmt.Errorf("--conflict-exit-code is %d; it must be between 0 and 255", j.conflictExitCode)
+	}
+	if j.askSignalName != "" {
+		var ok bool
+		if j.askSignal, ok = guardian.SignalNamed(j.askSignalName); !ok {
+			return fmt.Errorf("--ask-signal is %q; expected a signal such as TERM or USR1", j.askSignalName)
+		}
+	}
+
+	switch _, err := exec.LookPath(j.command[0]); {
+	case errors.Is(err, exec.ErrNotFound), errors.Is(err, fs.ErrNotExist):
+		return &exitError{exitNotFound, err}
+	case err != nil:
+		return &exitError{exitCannotExecute, err}
+	}
+	return nil
+}
+
+func (j *job) locker(locks *redlatch.Provider) (redlatch.Locker, error) {
+	switch {
+	case j.exclusive:
+		return locks.RWMutex(j.name), nil
+	case j.shared:
+		return locks.RWMutex(j.name).RLocker(), nil
+	case j.permits > 0:
+		return semaphoreLocker(locks, j.name, j.permits)
+	default:
+		return locks.Mutex(j.name), nil
+	}
+}
+
+func (a *app) run(ctx context.Context, j *job) error {
+	monitor := &monitor{app: a, downNodes: map[int]error{}}
+	a.options.Observer = monitor.observe
+	s, err := a.openSession()
+	if err != nil {
+		return err
+	}
+	defer s.close()
+	monitor.numNodes = len(s.nodes)
+	if j.permits > 0 {
+		monitor.numNodes = 1
+	}
+
+	expiry := s.locks.Client().Options().Expiry
+	if err := j.validate(expiry); err != nil {
+		return err
+	}
+	nesting := s.nestingOf(j)
+	if nesting.wouldDeadlock() {
+		return fmt.Errorf("deadlock: an enclosing redlatch run holds %q, and is waiting for this command", j.name)
+	}
+
+	g, err := guardian.Start(guardian.Config{
+		Lock:         j.name,
+		Command:      j.command,
+		KillAfter:    j.killAfter,
+		PollInterval: expiry / 100,
+		LeaveRunning: j.leaveRunning,
+	}, commandEnvironment(j.name, nesting))
+	if err != nil {
+		return &exitError{exitCannotExecute, err}
+	}
+
+	// Subscribing before the wait means that no signal can fall between it and the start of the command.
+	signals := make(chan os.Signal, 16)
+	guardian.Notify(signals, guardian.TerminationSignals...)
+
+	lease, err := s.acquire(ctx, j, monitor)
+	if err != nil {
+		return err
+	}
+
+	// From here on a signal is for the command. It must neither stop the guardian nor cut the release short.
+	var result guardian.Result
+	err = lease.Run(context.WithoutCancel(ctx), func(leaseCtx context.Context) (err error) {
+		if ctx.Err() != nil {
+			return context.Cause(ctx)
+		}
+		result, err = j.supervise(leaseCtx, lease, g, signals)
+		return err
+	})
+	return j.outcome(result, err)
+}
+
+var errHeldTooLong = errors.New("it ran for longer than --hold-at-most")
+
+// supervise runs the command until it exits or ctx ends. It returns errHeldTooLong if that is why the command
+// was terminated.
+func (j *job) supervise(
+	ctx context.Context, lease *redlatch.Lease, g *guardian.Guardian, signals chan os.Signal,
+) (guardian.Result, error) {
+	// Lease.HoldAtMost would stop extending the lock, but we keep it for as long as the command takes to die.
+	if j.holdAtMost > 0 {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeoutCause(ctx, j.holdAtMost, errHeldTooLong)
+		defer cancel()
+	}
+
+	// Even if we ignore requests, listening for them makes a revocation take effect at once.
+	requested := lease.ReleaseRequested()
+	if j.askSignal != nil {
+		go func() {
+			<-requested
+			signals <- j.askSignal
+		}()
+	}
+
+	env := []string{
+		"REDLATCH_TOKEN=" + strconv.FormatInt(lease.Token(), 10),
+		"REDLATCH_SLOT=" + strconv.Itoa(lease.Slot()),
+	}
+	result := g.Run(ctx, lease.ValidUntil, env, signals)
+	if result.Terminated && errors.Is(context.Cause(ctx), errHeldTooLong) {
+		return result, errHeldTooLong
+	}
+	return result, nil
+}
+
+// outcome returns the error that sets the exit code. err is the result of Lease.Run.
+func (j *job) outcome(result guardian.Result, err error) error {
+	switch {
+	case errors.As(err, new(signalError)):
+		return err
+	case errors.Is(err, redlatch.ErrNotRun):
+		return exitErrorf(exitLost, "the command was not started: %w", err)
+	case result.StartError != "":
+		return exitErrorf(exitCannotExecute, "%s", result.StartError)
+
+	case result.Terminated && err != nil:
+		return exitErrorf(exitLost, "the command was terminated: %w", err)
+	case result.Terminated:
+		return exitErrorf(exitLost, "the command was terminated: the lock %q was not extended in time", j.name)
+	case err != nil:
+		return exitErrorf(exitLost, "the command exited with code %d, but was not protected throughout: %w",
+			result.ExitCode, err)
+
+	case result.GuardianDied:
+		return exitErrorf(result.ExitCode, "the command was killed, because its guardian process died")
+	case result.Signal == syscall.SIGINT:
+		return signalError{syscall.SIGINT}
+	case result.ExitCode != 0:
+		return exitWith(result.ExitCode)
+	default:
+		return nil
+	}
+}

@@ -1,0 +1,243 @@
+package doctor
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/redlatch/redlatch"
+	"github.com/redlatch/redlatch/internal/failure"
+)
+
+const (
+	minRedisMajorVersion = 6
+	maxClockOffset       = 10 * time.Second // far more than NTP leaves, or than a slow reply can explain
+	maxMemoryPercent     = 95
+	clusterSlots         = 16384
+
+	permissionsFix = "see docs/running.md for the permissions that locks need, and docs/errors.md for other errors"
+)
+
+var errUnexpectedReply = errors.New("unexpected reply")
+
+// A diagnosis turns the facts about a server into a report.
+type diagnosis struct {
+	facts
+	opts   redlatch.Options
+	report Report
+}
+
+func diagnose(f facts, opts redlatch.Options) Report {
+	d := &diagnosis{facts: f, opts: opts, report: Report{Reachable: true, Findings: []Finding{}}}
+	if f.scriptErr != nil {
+		d.explainScriptError()
+		return d.report
+	}
+
+	d.describe()
+	d.checkCommands()
+	d.checkIsolation()
+	d.checkSemaphores()
+	d.checkClock()
+	if len(f.info) == 0 {
+		d.add(Unknown, "INFO is denied, so persistence, eviction and replication were not checked",
+			"grant +info to the user; behind a proxy, run doctor on the server itself")
+		return d.report
+	}
+
+	d.checkVersion()
+	d.checkPersistence()
+	d.checkMemory()
+	d.checkReplication()
+	d.checkCluster()
+	return d.report
+}
+
+func (d *diagnosis) add(level Level, problem, fix string) {
+	d.report.Findings = append(d.report.Findings, Finding{level, problem, fix})
+}
+
+func (d *diagnosis) isReplica() bool       { return d.info["role"] == "slave" }
+func (d *diagnosis) hasRestartGuard() bool { return d.opts.RestartGuard > 0 }
+
+func (d *diagnosis) explainScriptError() {
+	switch err := d.scriptErr; {
+	case errors.Is(err, errUnexpectedReply):
+		d.add(Error, "cannot run scripts: "+err.Error(), "check whether a proxy alters the replies")
+	case failure.Reply(err) != "":
+		d.add(Error, "cannot run scripts: "+err.Error(), permissionsFix)
+	default:
+		d.report.Reachable = false
+		d.add(Error, err.Error(), "check the address, and that the server is running")
+	}
+}
+
+func (d *diagnosis) describe() {
+	r := &d.report
+	r.RoundTrip, r.ClockOffset = d.roundTrip, d.clockOffset
+	r.Role = map[string]string{"master": "primary", "slave": "replica"}[d.info["role"]]
+
+	// The other products also report a redis_version.
+	for _, product := range []string{"dragonfly", "kvrocks", "garnet", "valkey", "redis"} {
+		if version := d.info[product+"_version"]; version != "" {
+			r.Server = product + " " + strings.TrimPrefix(version, "v")
+			break
+		}
+	}
+
+	switch {
+	case d.appendFsync != "":
+		r.Persistence = "append-only file with appendfsync " + d.appendFsync
+	case d.info["aof_enabled"] == "1":
+		r.Persistence = "append-only file"
+	case len(d.info) > 0:
+		r.Persistence = "no append-only file"
+	}
+}
+
+func (d *diagnosis) checkCommands() {
+	const pubSubFix = "grant +publish, +subscribe and the channels <prefix>redlatch:*; until then, waiters poll"
+
+	var reasons []string
+	commandsByReason := map[string][]string{}
+	for _, failed := range d.failedCommands {
+		switch {
+		case failed.name == "INFO" && d.hasRestartGuard():
+			d.add(Error, "scripts cannot run INFO, which the restart guard needs", "grant +info to the user")
+		case failed.name == "INFO":
+		case failed.name == "PUBLISH":
+			d.add(Warning, "scripts cannot run PUBLISH: "+failed.reason, pubSubFix)
+		case d.isReplica() && strings.Contains(failed.reason, "READONLY"): // checkReplication reports it
+		default:
+			if !slices.Contains(reasons, failed.reason) {
+				reasons = append(reasons, failed.reason)
+			}
+			commandsByReason[failed.reason] = append(commandsByReason[failed.reason], failed.name)
+		}
+	}
+
+	for _, reason := range reasons {
+		commands := strings.Join(commandsByReason[reason], ", ")
+		d.add(Error, fmt.Sprintf("scripts cannot run %s: %s", commands, reason), permissionsFix)
+	}
+	if d.subscribeErr != nil {
+		d.add(Warning, "cannot subscribe: "+d.subscribeErr.Error(), pubSubFix)
+	}
+}
+
+// checkIsolation checks that the node is one server of its own, which runs one script at a time.
+func (d *diagnosis) checkIsolation() {
+	if d.isDuplicate {
+		d.report.isDuplicate = true
+		d.add(Error, fmt.Sprintf("same server as node %d", d.duplicateOf), "list each server only once")
+	}
+	if d.scriptsInterleave {
+		d.add(Unsafe, "scripts are not atomic: other commands run in the middle of them",
+			"configure the server to run scripts atomically")
+	}
+	if d.distributesKeys {
+		d.add(Unsafe, "this is a proxy that spreads keys over several servers, and may move a held lock",
+			"list the servers behind the proxy as separate nodes")
+	}
+	for field := range d.info {
+		if strings.HasPrefix(field, "crdt") {
+			d.add(Unsafe, "this is an Active-Active database, in which each region grants locks by itself",
+				"use a database with a single primary")
+			break
+		}
+	}
+}
+
+func (d *diagnosis) checkSemaphores() {
+	const maxListed = 5
+
+	if d.straySemaphoresErr != nil {
+		d.add(Unknown, "cannot look for semaphores that belong on node 0: "+d.straySemaphoresErr.Error(),
+			"grant +scan to the user")
+	}
+	if n := len(d.straySemaphores); n > 0 {
+		names := fmt.Sprintf("%q", d.straySemaphores[:min(n, maxListed)])
+		if n > maxListed {
+			names += fmt.Sprintf(" and %d more", n-maxListed)
+		}
+		d.add(Warning, "some client lists this node first, and so has its own permits for the semaphores "+names,
+			"list the nodes in the same order for all clients")
+	}
+}
+
+func (d *diagnosis) checkClock() {
+	if d.clockOffset.Abs() > maxClockOffset {
+		d.add(Warning, fmt.Sprintf("its clock differs from this machine's by %v", d.clockOffset.Round(time.Second)),
+			"synchronize both clocks gradually; a jump forward expires locks early, and one back can repeat tokens")
+	}
+}
+
+func (d *diagnosis) checkVersion() {
+	var major int
+	if _, err := fmt.Sscanf(d.report.Server, "redis %d.", &major); err == nil && major < minRedisMajorVersion {
+		d.add(Warning, d.report.Server+" is not supported", "upgrade to Redis 6.0 or later")
+	}
+}
+
+func (d *diagnosis) checkPersistence() {
+	const fix = "set appendonly yes and appendfsync always, or give all clients the same --restart-guard " +
+		"(Options.RestartGuard)"
+
+	switch uptime := time.Duration(d.info.number("uptime_in_seconds")) * time.Second; {
+	case d.hasRestartGuard() && uptime <= d.opts.RestartGuard:
+		d.add(Error, fmt.Sprintf("started %v ago, so the restart guard keeps it from granting locks", uptime),
+			fmt.Sprintf("wait until it has been up for %v", d.opts.RestartGuard))
+	case d.hasRestartGuard(), d.appendFsync == "always":
+	case d.info["aof_enabled"] != "1":
+		d.add(Warning, "a restart makes it forget held locks, which it may then grant again", fix)
+	case d.appendFsync == "":
+		d.add(Unknown, "CONFIG GET is denied, so appendfsync was not checked",
+			"grant +config|get to the user, or check that the configuration has appendfsync always")
+	default:
+		d.add(Warning, "a power failure makes it forget the latest locks, which it may then grant again", fix)
+	}
+
+	if d.info["rdb_last_bgsave_status"] == "err" {
+		d.add(Warning, "its last snapshot failed, so it may refuse writes (MISCONF)", "check its log and its disk")
+	}
+}
+
+func (d *diagnosis) checkMemory() {
+	limit, used := d.info.number("maxmemory"), d.info.number("used_memory")
+	switch policy := d.info["maxmemory_policy"]; {
+	case limit == 0:
+	case policy != "" && policy != "noeviction":
+		d.add(Unsafe, fmt.Sprintf("maxmemory-policy is %s, so it may evict a held lock and grant it again", policy),
+			"set maxmemory-policy noeviction")
+	case 100*used/limit > maxMemoryPercent:
+		d.add(Warning, fmt.Sprintf("it uses %d%% of maxmemory, and a full server grants no locks", 100*used/limit),
+			"raise maxmemory, or give the locks a server of their own")
+	}
+}
+
+func (d *diagnosis) checkReplication() {
+	switch replicas, required := int(d.info.number("connected_slaves")), d.opts.MinReplicas; {
+	case d.isReplica():
+		d.add(Error, "this is a replica, which accepts no writes", "connect to the primary, or through Sentinel")
+	case replicas < required:
+		d.add(Error, fmt.Sprintf("--min-replicas is %d, but connected_slaves is %d", required, replicas),
+			"add replicas, or lower --min-replicas (Options.MinReplicas)")
+	case replicas > required:
+		d.add(Warning, "a failover may promote a replica that lacks the latest locks, and would grant them again",
+			fmt.Sprintf("give all clients --min-replicas %d (Options.MinReplicas), or use independent nodes", replicas))
+	}
+}
+
+func (d *diagnosis) checkCluster() {
+	switch state, slots := d.clusterInfo["cluster_state"], d.clusterInfo.number("cluster_slots_ok"); {
+	case d.info["cluster_enabled"] != "1":
+	case state == "":
+		d.add(Unknown, "CLUSTER INFO is denied, so the cluster's slots were not checked",
+			"grant +cluster|info to the user")
+	case state != "ok" || slots != clusterSlots:
+		d.add(Error, fmt.Sprintf("the cluster's state is %q, and it serves %d of %d slots", state, slots, clusterSlots),
+			"run redis-cli --cluster check")
+	}
+}

@@ -1,0 +1,215 @@
+package doctor
+
+import (
+	"context"
+	_ "embed"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/redlatch/redlatch"
+	"github.com/redlatch/redlatch/cmd/redlatch/internal/scan"
+	"github.com/redlatch/redlatch/internal/keys"
+	"github.com/redlatch/redlatch/internal/replies"
+)
+
+// facts is what the probes have found out about one server.
+type facts struct {
+	scriptErr error // why commands.lua did not run; if it is set, nothing else is
+
+	roundTrip, clockOffset time.Duration
+	failedCommands         []failedCommand
+	subscribeErr           error
+
+	info        fields // empty if INFO is denied
+	clusterInfo fields // empty if CLUSTER INFO is denied, or the server is not part of a cluster
+	appendFsync string // empty if CONFIG GET is denied, or there is no append-only file
+
+	isDuplicate        bool
+	duplicateOf        int // the other node that is the same server
+	scriptsInterleave  bool
+	distributesKeys    bool
+	straySemaphores    []string // the names of semaphores on a node other than the first
+	straySemaphoresErr error
+}
+
+type failedCommand struct{ name, reason string }
+
+// fields is a parsed reply to INFO or CLUSTER INFO.
+type fields map[string]string
+
+func parseFields(text string) fields {
+	parsed := fields{}
+	for line := range strings.Lines(text) {
+		if name, value, ok := strings.Cut(strings.TrimSpace(line), ":"); ok {
+			parsed[name] = value
+		}
+	}
+	return parsed
+}
+
+// number returns 0 for a field that is missing.
+func (f fields) number(name string) int64 {
+	n, _ := strconv.ParseInt(f[name], 10, 64)
+	return n
+}
+
+// A prober examines one server.
+type prober struct {
+	client redis.UniversalClient
+	node   int
+	opts   redlatch.Options
+	key    string // a key that belongs to the server; the same for all standalone nodes
+}
+
+// ownKey returns a key that no other node's prober uses.
+func (p *prober) ownKey(suffix string) string { return fmt.Sprintf("%s:%d:%s", p.key, p.node, suffix) }
+
+// channel returns a channel that is named like those on which the locks notify their waiters.
+func (p *prober) channel() string { return p.opts.KeyPrefix + namePrefix + "channel" }
+
+func (p *prober) probe(ctx context.Context) facts {
+	var f facts
+	if err := p.tryCommands(ctx, &f); err != nil {
+		return facts{scriptErr: err}
+	}
+
+	f.info = parseFields(p.client.Info(ctx, "everything").Val())
+	if f.info["cluster_enabled"] == "1" {
+		f.clusterInfo = parseFields(p.client.ClusterInfo(ctx).Val())
+	}
+	if f.info["aof_enabled"] == "1" {
+		f.appendFsync = p.client.ConfigGet(ctx, "appendfsync").Val()["appendfsync"]
+	}
+
+	f.subscribeErr = p.subscribe(ctx)
+	f.duplicateOf, f.isDuplicate = p.findDuplicate(ctx)
+	f.scriptsInterleave = p.scriptsInterleave(ctx)
+	f.distributesKeys = p.distributesKeys(ctx)
+	if p.node > 0 {
+		f.straySemaphores, f.straySemaphoresErr = p.findSemaphores(ctx)
+	}
+	return f
+}
+
+//go:embed commands.lua
+var commandsLua string
+
+// tryCommands runs commands.lua with EVAL and then with EVALSHA, as the locks do. It times the second call,
+// which does not have to connect.
+func (p *prober) tryCommands(ctx context.Context, f *facts) error {
+	script, key := redis.NewScript(commandsLua), p.ownKey("commands")
+	scriptKeys := []string{key, keys.SiblingPrefix(key) + "hash", keys.SiblingPrefix(key) + "set"}
+	if err := script.Eval(ctx, p.client, scriptKeys, p.channel()).Err(); err != nil {
+		return err
+	}
+
+	start := time.Now()
+	reply, err := script.Run(ctx, p.client, scriptKeys, p.channel()).Result()
+	if err != nil {
+		return err
+	}
+	f.roundTrip = time.Since(start)
+
+	var serverMicros int64
+	var failures []any
+	if !replies.Unpack(reply, &serverMicros, &failures) || len(failures)%2 != 0 {
+		return fmt.Errorf("%w: %v", errUnexpectedReply, reply)
+	}
+	f.clockOffset = time.UnixMicro(serverMicros).Sub(start.Add(f.roundTrip / 2))
+	for pair := range slices.Chunk(failures, 2) {
+		f.failedCommands = append(f.failedCommands, failedCommand{fmt.Sprint(pair[0]), fmt.Sprint(pair[1])})
+	}
+	return nil
+}
+
+func (p *prober) subscribe(ctx context.Context) error {
+	subscription := p.client.Subscribe(ctx, p.channel())
+	defer subscription.Close()
+	_, err := subscription.ReceiveTimeout(ctx, p.opts.Timeout)
+	return err
+}
+
+// findDuplicate stores the node's index on the server, unless another node has stored its own there. All
+// databases of a server fail together, so it uses database 0 where the user may.
+func (p *prober) findDuplicate(ctx context.Context) (node int, found bool) {
+	const script = `
+		if not redis.acl_check_cmd or redis.acl_check_cmd('SELECT', '0') then redis.pcall('SELECT', '0') end
+		redis.call('SET', KEYS[1], ARGV[1], 'NX', 'PX', 60000)
+		return redis.call('GET', KEYS[1])`
+
+	stored, err := p.client.Eval(ctx, script, []string{p.key}, p.node).Int()
+	return stored, err == nil && stored != p.node
+}
+
+// scriptsInterleave reports whether a script saw another script's write. Some servers that speak the Redis
+// protocol do not run scripts atomically by default.
+func (p *prober) scriptsInterleave(ctx context.Context) bool {
+	const script = `
+		redis.call('SET', KEYS[1], ARGV[1], 'PX', 10000)
+		for _ = 1, 2000 do
+			if redis.call('GET', KEYS[1]) ~= ARGV[1] then return 1 end
+		end
+		return 0`
+
+	return anyConcurrently(8, func(i int) bool {
+		interleaved, _ := p.client.Eval(ctx, script, []string{p.ownKey("atomic")}, i).Int()
+		return interleaved == 1
+	})
+}
+
+// distributesKeys reports whether the server is really a proxy that spreads keys over several servers. Such a
+// proxy routes a script by its first key, so the script may not see its second. Redis Cluster rejects the call
+// instead.
+func (p *prober) distributesKeys(ctx context.Context) bool {
+	const (
+		script = `return redis.call('EXISTS', KEYS[2])`
+		ttl    = time.Minute
+		tries  = 24 // with two servers, all of them reach the right one once in 16 million runs
+	)
+
+	start, key := time.Now(), p.ownKey("proxy")
+	if p.client.Set(ctx, key, "x", ttl).Err() != nil {
+		return false
+	}
+	defer p.client.Del(ctx, key)
+
+	missed := anyConcurrently(tries, func(i int) bool {
+		exists, err := p.client.Eval(ctx, script, []string{p.ownKey(strconv.Itoa(i)), key}).Int()
+		return err == nil && exists == 0
+	})
+	return missed && time.Since(start) < ttl
+}
+
+// anyConcurrently calls try n times at once, and reports whether any call returned true.
+func anyConcurrently(n int, try func(i int) bool) bool {
+	var found atomic.Bool
+	var wg sync.WaitGroup
+	for i := range n {
+		wg.Go(func() {
+			if try(i) {
+				found.Store(true)
+			}
+		})
+	}
+	wg.Wait()
+	return found.Load()
+}
+
+// findSemaphores returns the names of the semaphores on the server, except for those of any doctor.
+func (p *prober) findSemaphores(ctx context.Context) (names []string, err error) {
+	locks, err := scan.Locks(ctx, p.client, p.opts.KeyPrefix)
+	for lock := range locks {
+		if lock.Type == scan.Semaphore && !strings.HasPrefix(lock.Name, namePrefix) {
+			names = append(names, lock.Name)
+		}
+	}
+	slices.Sort(names)
+	return names, err
+}

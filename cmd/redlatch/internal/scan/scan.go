@@ -1,0 +1,110 @@
+// Package scan finds locks by looking at the keys of a Redis deployment.
+//
+// A lock's main key looks like any other string or sorted set, so locks are recognized by their sibling keys,
+// such as "{name}:state". A lock that only other libraries use has none, and is not found.
+package scan
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"sync"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/redlatch/redlatch/internal/keys"
+)
+
+// The types of lock, as in admin.State.
+const (
+	Mutex     = "mutex"
+	RWMutex   = "rw"
+	Semaphore = "semaphore"
+)
+
+// A Lock identifies a lock that is in use, or was a few seconds ago.
+type Lock struct{ Type, Name string }
+
+// suffixes lists, for each type, the endings of sibling keys of which at least one exists while the lock is held
+// or awaited.
+var suffixes = map[string][]string{
+	Mutex:     {"state", "queue"},
+	RWMutex:   {"rw", "rw:queue"},
+	Semaphore: {"permits:state", "permits:queue"},
+}
+
+const (
+	siblingPattern = "*{*}*" // every sibling key has a hash tag
+	keysPerCall    = 1000
+)
+
+// Locks returns the locks under keyPrefix, from every shard if client is a cluster client. It iterates over all
+// keys with SCAN.
+func Locks(ctx context.Context, client redis.UniversalClient, keyPrefix string) (map[Lock]bool, error) {
+	var mu sync.Mutex
+	found := map[Lock]bool{}
+
+	scanServer := func(ctx context.Context, server *redis.Client) error {
+		iter := server.Scan(ctx, 0, siblingPattern, keysPerCall).Iterator()
+		for iter.Next(ctx) {
+			if lock, ok := parseSibling(iter.Val(), keyPrefix); ok {
+				mu.Lock()
+				found[lock] = true
+				mu.Unlock()
+			}
+		}
+		return iter.Err()
+	}
+
+	switch client := client.(type) {
+	case *redis.ClusterClient:
+		return found, client.ForEachMaster(ctx, scanServer)
+	case *redis.Client:
+		return found, scanServer(ctx, client)
+	default:
+		return nil, fmt.Errorf("cannot scan a %T", client)
+	}
+}
+
+// Exists reports whether [Locks] would find the given lock, without a scan.
+func Exists(ctx context.Context, client redis.UniversalClient, keyPrefix string, lock Lock) (bool, error) {
+	var siblings []string
+	for _, suffix := range suffixes[lock.Type] {
+		siblings = append(siblings, keys.SiblingPrefix(keyPrefix+lock.Name)+suffix)
+	}
+	n, err := client.Exists(ctx, siblings...).Result()
+	return n > 0, err
+}
+
+// parseSibling returns the lock that key belongs to.
+func parseSibling(key, keyPrefix string) (Lock, bool) {
+	for lockType, endings := range suffixes {
+		for _, suffix := range endings {
+			siblingPrefix, ok := strings.CutSuffix(key, suffix)
+			if !ok {
+				continue
+			}
+			if mainKey, ok := invertSiblingPrefix(siblingPrefix); ok {
+				name, ok := strings.CutPrefix(mainKey, keyPrefix)
+				return Lock{lockType, name}, ok
+			}
+		}
+	}
+	return Lock{}, false
+}
+
+// invertSiblingPrefix returns the key for which keys.SiblingPrefix returns prefix.
+func invertSiblingPrefix(prefix string) (key string, ok bool) {
+	tag, afterTag, _ := strings.Cut(strings.TrimPrefix(prefix, "{"), "}:")
+	candidates := []string{
+		tag,                               // "{key}:"
+		strings.TrimSuffix(prefix, "::"),  // "key::", if the key has a hash tag of its own
+		strings.TrimSuffix(afterTag, "|"), // "{123}:key|", if the key cannot be a hash tag
+	}
+	for _, key := range candidates {
+		if keys.SiblingPrefix(key) == prefix {
+			return key, true
+		}
+	}
+	return "", false
+}

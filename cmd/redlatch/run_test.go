@@ -1,0 +1,210 @@
+//go:build unix
+
+package main
+
+import (
+	"strconv"
+	"strings"
+	"syscall"
+	"testing"
+
+	"github.com/redlatch/redlatch"
+)
+
+func TestRunExitsLikeItsCommand(t *testing.T) {
+	sh := newShell(t, 3)
+	sh.run(`redlatch run job -- true`).expect(0)
+	sh.run(`redlatch run job -- sh -c 'exit 3'`).expect(3)
+	sh.run(`redlatch run job -- sh -c 'exit 76'`).expect(76).without("terminated")
+	sh.run(`redlatch run job -- sh -c 'kill -TERM $$'`).expect(143)
+	sh.run(`redlatch run job -- sh -c 'kill -KILL $$'`).expect(137, "killed by SIGKILL")
+
+	sh.run(`redlatch run job -- no-such-program`).expect(127, "not found")
+	sh.run(`touch data && redlatch run job -- ./data`).expect(126, "permission denied")
+	sh.writeFile("broken", "#!/no/such/interpreter\n")
+	sh.run(`redlatch run job -- ./broken`).expect(126, "broken")
+
+	sh.run(`redlatch run -n job -- true`).expect(0) // each of them has released the lock
+}
+
+func TestRunTellsCommandAboutLock(t *testing.T) {
+	sh := newShell(t, 3)
+	sh.run(`redlatch run job -- sh -c 'echo $REDLATCH_LOCK $REDLATCH_SLOT'`).expect(0, "job -1\n")
+
+	var previous int64
+	for range 2 {
+		r := sh.run(`redlatch run job -- printenv REDLATCH_TOKEN`).expect(0)
+		token, err := strconv.ParseInt(strings.TrimSpace(r.stdout), 10, 64)
+		if err != nil || token <= previous {
+			t.Errorf("got the token %q after %d, want a higher one", r.stdout, previous)
+		}
+		previous = token
+	}
+
+	sh.hold("-c 2 pool")
+	sh.run(`redlatch run -c 2 pool -- printenv REDLATCH_SLOT`).expect(0, "1\n")
+}
+
+func TestRunAcquiresEachTypeOfLock(t *testing.T) {
+	sh := newShell(t, 3)
+	sh.hold("-s catalog")
+	sh.run(`redlatch run -n -s catalog -- true`).expect(0)
+	sh.run(`redlatch run -n -x catalog -- true`).expect(75)
+
+	sh.hold("-c 2 pool")
+	sh.hold("-c 2 pool")
+	sh.run(`redlatch run -n -c 2 pool -- true`).expect(75, "2 of 2 permits")
+}
+
+func TestRunReportsHeldLock(t *testing.T) {
+	sh := newShell(t, 1)
+	sh.hold("--label first job")
+
+	sh.run(`redlatch run -n job -- echo ran`).expect(75, `not acquired: mutex "job" is held by first`).without("ran")
+	sh.run(`redlatch run -w 3 job -- true`).expect(75, "not acquired")
+	sh.run(`redlatch run -n -E 9 job -- true`).expect(9)
+	sh.run(`redlatch run -n --json job -- true`).expect(75, `{"error":"not acquired`, `"code":75}`)
+	for _, flags := range []string{"-n", "-w 0", "-w 3"} {
+		sh.run(`redlatch run -q ` + flags + ` job -- true`).expectSilence(75)
+	}
+}
+
+func TestRunWaitsForHolder(t *testing.T) {
+	sh := newShell(t, 1)
+	holder := sh.hold("--label first job")
+	waiter := sh.start(`redlatch run job -- echo ran`)
+	waiter.await(`waiting: mutex "job" is held by first`)
+
+	holder.finish().expect(0)
+	waiter.wait().expect(0, "ran")
+}
+
+func TestSignalEndsWaitAndLeavesQueue(t *testing.T) {
+	sh := newShell(t, 1)
+	sh.hold("job")
+	for _, sig := range []syscall.Signal{syscall.SIGTERM, syscall.SIGQUIT} {
+		waiter := sh.start(`redlatch run job -- echo ran`)
+		waiter.await("waiting")
+		waiter.signal(sig)
+		waiter.wait().expect(128+int(sig)).without("ran", "goroutine")
+		sh.run(`redlatch show --json job`).expect(0, `"waiters":[]`)
+	}
+}
+
+func TestSignalReachesCommandWhileLockIsHeld(t *testing.T) {
+	sh := newShell(t, 1)
+	p := sh.start(`redlatch run job -- sh -c 'trap "echo cleaning up; cat; exit 5" TERM; echo ready
+		while :; do sleep 0.1; done'`)
+	p.await("ready")
+	p.signal(syscall.SIGTERM)
+	p.await("cleaning up")
+	sh.run(`redlatch run -n job -- true`).expect(75)
+
+	p.finish().expect(5)
+	sh.run(`redlatch run -n job -- true`).expect(0)
+}
+
+func TestRunGivesUpOnOutage(t *testing.T) {
+	sh := newShell(t, 3)
+	dead := sh.withNodes(deadAddr)
+	dead.run(`redlatch run -nq job -- true`).expect(69, "connection refused")
+	dead.run(`redlatch run -w 2 job -- true`).expect(69, "connection refused")
+	dead.run(`redlatch run --outage-timeout 100ms job -- true`).
+		expect(69, "gave up after an outage", "connection refused")
+
+	hung := sh.withNodes(hungAddr(t))
+	hung.run(`redlatch run --timeout 200ms --outage-timeout 100ms job -- true`).expect(69, "gave up after an outage")
+}
+
+func TestQueuedRunGivesUpOnOutage(t *testing.T) {
+	sh := newShell(t, 1)
+	sh.hold("job")
+	network := startProxy(t, sh.nodes[0])
+	waiter := sh.withNodes(network.Addr()).start(`redlatch run --outage-timeout 100ms job -- true`)
+	waiter.await("waiting: ")
+
+	network.Close()
+	waiter.wait().expect(69, "gave up after an outage")
+}
+
+func TestRunWaitsForNodesToReturn(t *testing.T) {
+	sh := newShell(t, 1)
+	network := startProxy(t, sh.nodes[0])
+	network.Refuse()
+	waiter := sh.withNodes(network.Addr()).start(`redlatch run --outage-timeout 0 job -- echo ran`)
+	waiter.await("waiting for the nodes")
+
+	network.Accept()
+	waiter.wait().expect(0, "ran")
+}
+
+func TestRunDoesNotWaitForHungMinority(t *testing.T) {
+	sh := newShell(t, 3)
+	p := sh.withNodes(hungAddr(t), sh.nodes[1], sh.nodes[2]).start(`redlatch run --timeout 1h job -- echo ran`)
+	p.await("ran")
+	p.signal(syscall.SIGKILL) // it would keep trying to release the lock on the hung node
+}
+
+func TestRunReportsLockLostBetweenExtensions(t *testing.T) {
+	sh := newShell(t, 1)
+	holder := sh.hold("--expiry 1h job")
+	check(t, sh.redis().Del(t.Context(), sh.prefix+"job").Err())
+	holder.finish().expect(76, "exited with code 0, but was not protected throughout")
+}
+
+func TestFailedReleaseKeepsCommandsExitCode(t *testing.T) {
+	sh := newShell(t, 1)
+	network := startProxy(t, sh.nodes[0])
+	holder := sh.withNodes(network.Addr()).hold("--expiry 1h job")
+	network.Close()
+	holder.finish().expect(0, "release not confirmed", "may stay held")
+}
+
+func TestHoldAtLeastOutlastsCommandAndExpiry(t *testing.T) {
+	sh := newShell(t, 1)
+	sh.run(`redlatch run --label cron --hold-at-least 1h job -- true`).expect(0)
+	sh.run(`redlatch run -n job -- true`).expect(75, "released by cron, but locked for its minimum hold time")
+	sh.run(`redlatch show job`).expect(0, "in 59m", "(minimum hold time)")
+}
+
+func TestHoldAtMostKillsStubbornCommand(t *testing.T) {
+	sh := newShell(t, 3)
+	sh.run(`redlatch run --hold-at-most 500ms --kill-after 100ms job -- sh -c 'trap "" TERM; exec cat'`).
+		expect(76, "--hold-at-most")
+	sh.run(`redlatch run -n job -- true`).expect(0)
+}
+
+func TestNestedRunDetectsDeadlock(t *testing.T) {
+	for _, tt := range []struct {
+		outer, inner string
+		deadlocks    bool
+	}{
+		{"", "", true},
+		{"-x", "-s", true},
+		{"-s", "-x", true},
+		{"-s", "-s", false},
+		{"", "-x", false}, // these are different locks
+		{"-c1", "-c1", true},
+		{"-c2", "-c2", false},
+	} {
+		t.Run(tt.inner+" in "+tt.outer, func(t *testing.T) {
+			sh := newShell(t, 1)
+			r := sh.run(`redlatch run $1 job -- redlatch run other -- redlatch run $2 job -- true`, tt.outer, tt.inner)
+			if tt.deadlocks {
+				r.expect(64, "deadlock")
+			} else {
+				r.expect(0)
+			}
+		})
+	}
+}
+
+func TestRunExcludesGoPrograms(t *testing.T) {
+	sh := newShell(t, 3)
+	lease, err := sh.provider(redlatch.Options{}).Mutex("job").Lock(t.Context())
+	check(t, err)
+	sh.run(`redlatch run -n job -- true`).expect(75)
+
+	check(t, lease.Release(t.Context()))
+	sh.run(`redlatch run job -- true`).expect(0)
+}

@@ -1,0 +1,233 @@
+package main
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/redlatch/redlatch/internal/proxy"
+)
+
+// stubbornScript ignores SIGTERM, and starts a daemon that does too. Both have the file "resource" locked with
+// flock for as long as they live. It prints the process IDs of itself and of its guardian.
+const stubbornScript = `#!/bin/sh
+trap '' TERM
+exec 9>resource
+flock 9
+(setsid sleep 120 >/dev/null 2>&1 &)
+echo $$ $PPID started
+exec sleep 120
+`
+
+func TestCommandDoesNotOutliveItsLock(t *testing.T) {
+	t.Parallel()
+	type victim struct {
+		*process
+		sh                      *shell
+		network                 *proxy.Proxy
+		commandPID, guardianPID int
+	}
+
+	for _, tt := range []struct {
+		name    string
+		fault   func(v victim)
+		code    int
+		message string
+	}{
+		{"redlatch is killed", func(v victim) { v.signal(syscall.SIGKILL) }, 137, "redlatch was killed"},
+		{"redlatch is stopped", func(v victim) { v.signal(syscall.SIGSTOP) }, 76, "the command was terminated"},
+		{"the guardian is killed", func(v victim) { syscall.Kill(v.guardianPID, syscall.SIGKILL) }, 137, "guardian"},
+		{"the job is killed", func(v victim) { syscall.Kill(-v.pid(), syscall.SIGKILL) }, 137, ""},
+		{"the job is suspended", func(v victim) { syscall.Kill(v.commandPID, syscall.SIGTSTP) }, 76, "not extended"},
+		{"the node is down", func(v victim) { v.network.Close() }, 76, "not extended"},
+		{"the node hangs", func(v victim) { v.network.Delay(time.Hour) }, 76, "not extended"},
+		{"the lock is revoked", func(v victim) { v.sh.run(`redlatch revoke job --holder victim`) }, 76, "revoked"},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			sh := newShell(t, 1)
+			sh.writeFile("stubborn", stubbornScript)
+			v := victim{sh: sh, network: startProxy(t, sh.nodes[0])}
+			v.process = sh.withNodes(v.network.Addr()).
+				start(`redlatch run --label victim --expiry 6s --timeout 3s job -- ./stubborn`)
+			v.await("started")
+			_, err := fmt.Sscan(v.stdout.String(), &v.commandPID, &v.guardianPID)
+			check(t, err)
+
+			successor := sh.start(`redlatch run job -- flock --nonblock resource echo alone`)
+			successor.await("waiting")
+			sh.run(`flock --nonblock resource true`).expect(1) // the victim really has it
+
+			tt.fault(v)
+			successor.wait().expect(0, "alone")
+			v.signal(syscall.SIGCONT)
+			v.wait().expect(tt.code, tt.message)
+		})
+	}
+}
+
+func TestBlockedOutputDoesNotDelayGuardian(t *testing.T) {
+	sh := newShell(t, 1)
+	// Nothing reads from the pipe, so it is full by the time that the guardian has something to say.
+	holder := sh.start(`mkfifo pipe; exec 3<>pipe
+		exec redlatch run --expiry 6s job -- flock resource sh -c 'echo started; exec yes >&2' 2>&3`)
+	holder.await("started")
+	successor := sh.start(`redlatch run job -- flock --nonblock resource echo alone`)
+	successor.await("waiting")
+
+	holder.signal(syscall.SIGKILL)
+	successor.wait().expect(0, "alone")
+}
+
+// This test injects its faults at random times, including while a command is starting or exiting. Every command
+// and its daemon append their fencing token to one file, in which the tokens must therefore never decrease.
+func TestTokensRiseUnderRandomFaults(t *testing.T) {
+	const (
+		workers   = 3
+		minFaults = 2 // that hit while the command was running
+		expiry    = 6 * time.Second
+	)
+	sh := newShell(t, 3)
+	sh.writeFile("writer", `#!/bin/sh
+		setsid sh -c 'while :; do echo $REDLATCH_TOKEN >>tokens; sleep 0.02; done' &
+		echo started
+		for i in 1 2 3 4 5; do echo $REDLATCH_TOKEN >>tokens; sleep 0.02; done`)
+
+	var faults atomic.Int64
+	var wg sync.WaitGroup
+	for range workers {
+		wg.Go(func() {
+			for faults.Load() < minFaults && !t.Failed() {
+				p := sh.start(`redlatch run -q --expiry $1 job -- ./writer`, expiry.String())
+				poll(func() bool { return p.hasEnded() || p.stdout.String() != "" || rand.N(200) == 0 })
+				time.Sleep(rand.N(150 * time.Millisecond))
+
+				if !p.hasEnded() && p.stdout.String() != "" {
+					faults.Add(1)
+				}
+				if rand.N(2) == 0 {
+					p.signal(syscall.SIGKILL)
+				} else {
+					p.signal(syscall.SIGSTOP)
+					time.AfterFunc(expiry+time.Second, func() { p.signal(syscall.SIGCONT) })
+				}
+				<-p.done
+			}
+		})
+	}
+	wg.Wait()
+	sh.run(`redlatch run job -- ./writer`).expect(0)
+
+	content, err := os.ReadFile(filepath.Join(sh.dir, "tokens"))
+	check(t, err)
+	tokens := strings.Fields(string(content))
+	for i := 1; i < len(tokens); i++ {
+		if tokens[i] < tokens[i-1] { // they have the same number of digits
+			t.Fatalf("line %d: token %s was written after %s", i+1, tokens[i], tokens[i-1])
+		}
+	}
+	if tokens[0] == tokens[len(tokens)-1] {
+		t.Error("only one command has run")
+	}
+}
+
+func TestLeftoverProcessesAreKilledBeforeRelease(t *testing.T) {
+	sh := newShell(t, 1)
+	const script = `redlatch run --kill-after 200ms $1 job -- sh -c '
+		trap "" TERM; exec 9>resource; flock 9; setsid sleep 120 >/dev/null 2>&1 & echo $! >pid'`
+
+	sh.run(script).expect(0, "terminating the processes that the command left running")
+	sh.run(`flock --nonblock resource true`).expect(0)
+
+	sh.run(script, "--leave-running").expectSilence(0)
+	sh.run(`flock --nonblock resource true`).expect(1)
+	sh.run(`kill -KILL $(cat pid)`).expect(0)
+}
+
+func TestCommandInheritsWhatItWouldWithoutRedlatch(t *testing.T) {
+	for name, script := range map[string]string{
+		"standard input":       `echo data | $1 cat`,
+		"arguments":            `$1 printf '[%q]' '' 'a b' $'\xff' -n`,
+		"extra descriptors":    `echo 3 >3; echo 4 >4; $1 sh -c 'cat <&3; cat <&4' 3<3 4<4`,
+		"no other descriptors": `$1 sh -c 'cd /proc/self/fd; echo *'`,
+		"open file limit":      `ulimit -Sn 333; $1 sh -c 'ulimit -Sn'`,
+		"ignored signals":      `trap '' HUP INT QUIT; $1 sh -c 'kill -HUP $$; kill -INT $$; kill -QUIT $$; echo alive'`,
+		"default signals":      `$1 sh -c 'kill -PIPE $$; echo alive'; echo $?`,
+	} {
+		t.Run(name, func(t *testing.T) {
+			sh := newShell(t, 1)
+			want := sh.run(script, "nice").expect(0).stdout
+			if got := sh.run(script, "redlatch run job --").expect(0).stdout; got != want || want == "" {
+				t.Errorf("got %q under redlatch, and %q under nice", got, want)
+			}
+		})
+	}
+}
+
+func TestNohupProtectsWaiterAndCommand(t *testing.T) {
+	sh := newShell(t, 1)
+	const script = `trap '' HUP; exec redlatch run job -- sh -c 'echo started; cat; echo survived'`
+	holder := sh.start(script)
+	holder.await("started")
+	waiter := sh.start(script)
+	waiter.await("waiting")
+
+	holder.signal(syscall.SIGHUP)
+	waiter.signal(syscall.SIGHUP)
+	holder.finish().expect(0, "survived")
+	waiter.finish().expect(0, "survived")
+}
+
+func TestUpgradeDuringWaitDoesNotBreakRun(t *testing.T) {
+	sh := newShell(t, 1)
+	holder := sh.hold("job")
+	waiter := sh.start(`cp "$(command -v redlatch)" . && exec ./redlatch run job -- echo ran`)
+	waiter.await("waiting")
+
+	check(t, os.Remove(filepath.Join(sh.dir, "redlatch")))
+	sh.writeFile("redlatch", "#!/bin/sh\necho another version\n")
+	holder.finish()
+	waiter.wait().expect(0, "ran")
+}
+
+func TestRunAsFirstProcessOfContainer(t *testing.T) {
+	sh := newShell(t, 1)
+	const unshare = "unshare --pid --fork --mount-proc "
+	if r := sh.run(unshare + "true"); r.code != 0 {
+		t.Skipf("cannot create a PID namespace: %s", r.output())
+	}
+	sh.run(unshare+`redlatch run job -- sh -c 'sleep 120 & kill -INT $$'`).expect(130, "left running")
+}
+
+func TestRunReapsInheritedChildren(t *testing.T) {
+	sh := newShell(t, 1)
+	sh.run(`sleep 120 & export CHILD=$!
+		exec redlatch run job -- sh -c 'kill $CHILD && while [ -e /proc/$CHILD ]; do sleep 0.05; done; echo reaped'`).
+		expect(0, "reaped")
+}
+
+func TestUnkillableCommandKeepsItsLock(t *testing.T) {
+	sh := newShell(t, 1)
+	if os.Getuid() != 0 {
+		t.Skip("only root can create a setuid program")
+	}
+	// A setuid copy of setpriv stands in for sudo. Only the group of the user "nobody" may run it.
+	sh.run(`install -g 65534 -m 4750 "$(command -v setpriv)" sudo && chmod 755 . .. "$1"`, binDir).expect(0)
+	const asNobody = "setpriv --reuid 65534 --regid 65534 --clear-groups "
+	if r := sh.run(asNobody + "./sudo --reuid 0 id -u"); r.stdout != "0\n" {
+		t.Skipf("setuid programs do not work here: %s", r.output())
+	}
+
+	p := sh.start(asNobody + `redlatch run --hold-at-most 3s --kill-after 100ms job -- ./sudo --reuid 0 cat`)
+	p.await("belongs to another user")
+	sh.run(`redlatch run -w 1 job -- true`).expect(75)
+
+	p.finish().expect(76, "--hold-at-most")
+	sh.run(`redlatch run -n job -- true`).expect(0)
+}

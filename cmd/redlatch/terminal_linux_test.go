@@ -1,0 +1,180 @@
+package main
+
+import (
+	"io"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"syscall"
+	"testing"
+
+	"github.com/creack/pty"
+	"golang.org/x/sys/unix"
+)
+
+const (
+	ctrlC  = "\x03"
+	ctrlZ  = "\x1a"
+	prompt = "prompt> "
+)
+
+// A terminal is a pseudo-terminal with a session in it. It echoes what is typed, so tests keep the texts that
+// they wait for in script files.
+type terminal struct {
+	t        *testing.T
+	tty      *os.File
+	screen   syncBuffer
+	consumed int // how much of screen await has passed
+}
+
+func startTerminal(t *testing.T, leader *exec.Cmd) *terminal {
+	t.Helper()
+	tty, err := pty.Start(leader)
+	check(t, err)
+	term := &terminal{t: t, tty: tty}
+	go io.Copy(&term.screen, tty)
+
+	t.Cleanup(func() {
+		killSession(leader.Process.Pid)
+		_ = leader.Wait() // it has been killed, or the test has waited for it
+		tty.Close()
+	})
+	return term
+}
+
+func killSession(session int) {
+	paths, _ := filepath.Glob("/proc/[0-9]*")
+	for _, path := range paths {
+		pid, _ := strconv.Atoi(filepath.Base(path))
+		if sid, err := unix.Getsid(pid); err == nil && sid == session {
+			_ = syscall.Kill(pid, syscall.SIGKILL)
+		}
+	}
+}
+
+// interactive starts an interactive bash, and types a command line into it.
+func (sh *shell) interactive(line string) *terminal {
+	sh.t.Helper()
+	bash := sh.withEnv("TERM=dumb", "HISTFILE=").command(`PS1=$1 exec bash --norc --noprofile -i`, prompt)
+	term := startTerminal(sh.t, bash)
+	term.await(prompt)
+	term.send(line + "\n")
+	return term
+}
+
+func (term *terminal) send(keys string) {
+	term.t.Helper()
+	_, err := term.tty.WriteString(keys)
+	check(term.t, err)
+}
+
+// await waits for text to appear after the text that was last awaited, and returns what came in between.
+func (term *terminal) await(text string) (skipped string) {
+	term.t.Helper()
+	appeared := poll(func() (found bool) {
+		skipped, _, found = strings.Cut(term.screen.String()[term.consumed:], text)
+		return found
+	})
+	if !appeared {
+		term.t.Fatalf("%q did not appear on the terminal:\n%s", text, &term.screen)
+	}
+	term.consumed += len(skipped) + len(text)
+	return skipped
+}
+
+// interrupt presses Ctrl-C, and checks that the shell's job has ended because of it.
+func (term *terminal) interrupt() {
+	term.t.Helper()
+	term.send(ctrlC)
+	term.await(prompt)
+	term.send("echo status $?\n")
+	term.await("status 130")
+}
+
+// readerScript reads one line from the terminal.
+const readerScript = `#!/bin/sh
+echo started
+read line </dev/tty
+echo "command read $line"
+exec sleep 120
+`
+
+// This is how redlatch runs in a container that has a terminal.
+func TestSessionLeaderGivesTerminalToCommand(t *testing.T) {
+	sh := newShell(t, 1)
+	leader := sh.command(`exec redlatch run job -- sh -c '
+		trap "exit 4" INT; while read line; do echo "read $line"; done'`)
+	term := startTerminal(t, leader)
+	term.send("one\n")
+	term.await("read one")
+
+	term.send(ctrlZ) // no shell could continue the command, so it must not stay stopped
+	term.send("two\n")
+	term.await("read two")
+
+	term.send(ctrlC)
+	if _ = leader.Wait(); leader.ProcessState.ExitCode() != 4 {
+		t.Errorf("got %v, want the command's exit code, 4", leader.ProcessState)
+	}
+}
+
+func TestCtrlZSuspendsJobAndFgResumesIt(t *testing.T) {
+	sh := newShell(t, 1)
+	sh.writeFile("reader", readerScript)
+	for _, redirection := range []string{"", "</dev/null"} {
+		term := sh.interactive("redlatch run job -- ./reader " + redirection)
+		term.await("started")
+		term.send(ctrlZ)
+		term.await("Stopped")
+		term.await(prompt)
+
+		term.send("fg\n")
+		term.await("./reader")
+		term.send("this\n")
+		term.await("command read this")
+		term.interrupt()
+	}
+}
+
+func TestCtrlCLeavesShellLoop(t *testing.T) {
+	sh := newShell(t, 1)
+	sh.writeFile("reader", readerScript)
+	const loop = `bash -c 'for i in 1 2; do redlatch run job -- ./reader; done'`
+	running := sh.interactive(loop)
+	running.await("started")
+	waiting := sh.interactive(loop)
+	waiting.await("waiting")
+
+	// A second iteration would block, so the prompt would not return.
+	waiting.interrupt()
+	running.interrupt()
+}
+
+func TestPagerSharesTerminalWithCommand(t *testing.T) {
+	sh := newShell(t, 1)
+	sh.writeFile("reader", readerScript)
+	sh.writeFile("pager", `#!/bin/sh
+		read line; echo "$line"
+		read line; echo "$line"
+		read line </dev/tty; echo "pager read $line"
+		exec cat`)
+
+	term := sh.interactive("redlatch run job -- ./reader | ./pager")
+	term.await("started")
+	term.send("one\n")
+	term.await("command read one")
+	term.send("two\n")
+	term.await("pager read two")
+	term.interrupt()
+}
+
+func TestTerminalIsRestoredAfterCommandIsKilled(t *testing.T) {
+	sh := newShell(t, 1)
+	term := sh.interactive(`redlatch run job -- sh -c 'stty -echo; kill -KILL $$'; stty -a`)
+	term.await("speed")
+	if modes := term.await(prompt); !strings.Contains(modes, " echo ") {
+		t.Errorf("the echo is off:\n%s", modes)
+	}
+}
