@@ -1,38 +1,76 @@
 #!/usr/bin/env bash
-# Makes what can be installed without Go, from the checked-out commit: static programs for Linux, macOS and Windows in
-# archives, a Debian package and a container image for each Linux, bills of materials, and SHA256SUMS. The same commit
-# and the same Go give the same bytes. Nothing is published.
+# Builds the redlatch command for people who do not have Go: an archive for each platform, a Debian package for
+# each Linux architecture, and SHA256SUMS. The same commit and tools produce the same bytes. It publishes nothing.
 #
-#   scripts/packages.sh DIR [linux/amd64 ...]    # default: all six
+#   scripts/packages.sh DIR [linux/amd64 ...]    # the default is Linux, macOS and Windows on amd64 and arm64
+#
+# It needs GNU tar, and zip for Windows.
 set -euo pipefail
-[ $# -gt 0 ] || { echo "packages: want the folder to write to" >&2; exit 1; }
+
+nfpm=github.com/goreleaser/nfpm/v2/cmd/nfpm@v2.48.0
+
+if [ $# -eq 0 ]; then
+	echo "usage: scripts/packages.sh DIR [OS/ARCH ...]" >&2
+	exit 2
+fi
 mkdir -p "$1"
-to=$(cd "$1" && pwd)
+out=$(cd "$1" && pwd)
 shift
-cd "$(dirname "$0")/../cmd/redlatch"
-export GOWORK=off
 platforms=("$@")
 [ $# -gt 0 ] || platforms=({linux,darwin,windows}/{amd64,arm64})
 
+cd "$(dirname "$0")/../cmd/redlatch"
+module=$PWD
 tmp=$(mktemp -d)
 trap 'rm -rf "$tmp"' EXIT
-build() { CGO_ENABLED=0 go build -trimpath -buildvcs=true -ldflags='-s -w -buildid=' -o "$1" .; }
 
-build "$tmp/here" # to write its own manual and completions
-share=$tmp/files/usr/share
+umask 022
+SOURCE_DATE_EPOCH=$(git log -1 --format=%ct)
+export SOURCE_DATE_EPOCH GOWORK=off TZ=UTC
+
+build() {
+	CGO_ENABLED=0 go build -trimpath -buildvcs=true -ldflags='-s -w -buildid=' -o "$1" .
+}
+
+# The go command derives the version from the commit's tag, or makes up a pseudo-version.
+build "$tmp/redlatch"
+version=$(go version -m "$tmp/redlatch" | awk '$1 == "mod" && sub(/^v/, "", $3) { print $3 }')
+version=${version:-0.0.0}
+
+# The files that all Unix packages share, as they are laid out under /usr.
+stage=$tmp/stage
+share=$stage/share
 mkdir -p "$share"/{man/man1,doc/redlatch,bash-completion/completions,zsh/vendor-completions,fish/vendor_completions.d}
-"$tmp/here" man >"$share/man/man1/redlatch.1"
-"$tmp/here" completion bash >"$share/bash-completion/completions/redlatch"
-"$tmp/here" completion zsh >"$share/zsh/vendor-completions/_redlatch"
-"$tmp/here" completion fish >"$share/fish/vendor_completions.d/redlatch.fish"
-cp ../../LICENSE "$share/doc/redlatch/copyright"
+go run ./internal/manpages "$share/man/man1"
+gzip -9n "$share"/man/man1/*
+"$tmp/redlatch" completion bash >"$share/bash-completion/completions/redlatch"
+"$tmp/redlatch" completion zsh >"$share/zsh/vendor-completions/_redlatch"
+"$tmp/redlatch" completion fish >"$share/fish/vendor_completions.d/redlatch.fish"
+install -m 644 ../../LICENSE "$share/doc/redlatch/copyright"
 
-programs=()
+packages=()
 for platform in "${platforms[@]}"; do
-	program=$tmp/redlatch_${platform/\//_}
-	[[ $platform != windows/* ]] || program+=.exe
-	GOOS=${platform%/*} GOARCH=${platform#*/} build "$program"
-	programs+=("$program")
+	os=${platform%/*} arch=${platform#*/}
+	name=redlatch_${version}_${os}_$arch
+	rm -rf "${stage:?}/bin"
+	GOOS=$os GOARCH=$arch build "$stage/bin/"
+	find "$stage" -exec touch -d "@$SOURCE_DATE_EPOCH" {} +
+
+	if [ "$os" = windows ]; then
+		zip -qXj - "$stage/bin/redlatch.exe" "$share/doc/redlatch/copyright" >"$out/$name.zip"
+		packages+=("$name.zip")
+		continue
+	fi
+
+	tar -C "$stage" --sort=name --owner=0 --group=0 --numeric-owner -cf - bin share | gzip -9n >"$out/$name.tar.gz"
+	packages+=("$name.tar.gz")
+
+	if [ "$os" = linux ]; then
+		deb=redlatch_${version}_$arch.deb
+		(cd "$stage" && ARCH=$arch VERSION=$version go run "$nfpm" package -f "$module/nfpm.yaml" -t "$out/$deb" >/dev/null)
+		packages+=("$deb")
+	fi
 done
-go run ./internal/packages -files "$tmp/files" -time "$(git log -1 --format=%ct)" -to "$to" "${programs[@]}"
-(cd "$to" && ls -s --block-size=K)
+
+cd "$out"
+sha256sum "${packages[@]}" | tee SHA256SUMS
