@@ -3,6 +3,7 @@ package conformance
 import (
 	"bytes"
 	"fmt"
+	"os"
 	"regexp"
 	"runtime"
 	"slices"
@@ -38,7 +39,6 @@ var bugs = []struct {
 	{"Scripter/ClosedClient", doesNotTranslateErrors, "on a closed client"},
 	{"Scripter/ExhaustedPool", refusesConcurrentCalls, "too many connections"},
 	{"Scripter/PassesTheContext", ignoresContext, "never used its context"},
-	{"Scripter/HungServer", ignoresContext, "had not returned"},
 
 	{"Pipeliner/RouteNamesTheServer", routesByKey, "for a client with one server"},
 	{"Pipeliner/RouteDoesNotBlock", contactsTheServerForHints, "Route blocked"},
@@ -83,6 +83,7 @@ var bugs = []struct {
 	{"Faults/ClosedConnections", flattensErrors, "EOF"},
 	{"Faults/HungMinority", sharesOneConnectionAcrossNodes(), "locking"},
 	{"Faults/StallLeavesThePoolAlone", replacesItsClientAfterAnError, "an idle connection was closed"},
+	{"Faults/HungServer", ignoresContext, "had not returned"},
 	{"Faults/SilentSubscription", ignoresContext, "subscribe again"},
 	{"Faults/DroppedConnections", sharesOneConnection, "an extension after"},
 }
@@ -101,6 +102,9 @@ func TestEveryCaseHasABug(t *testing.T) {
 
 func TestCasesFailOnBrokenAdapters(t *testing.T) {
 	addrs := Addrs(t)
+	if os.Getenv("REDLATCH_KIND") == "embedded" {
+		t.Skip("miniredis lacks features that some of the cases need")
+	}
 	var wg sync.WaitGroup
 	defer wg.Wait()
 

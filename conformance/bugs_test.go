@@ -284,7 +284,8 @@ func returnsInts(a *adapter) {
 func reusesArrays(a *adapter) {
 	var buffer []any
 	a.changeReplies(func(reply any) any {
-		buffer = append(buffer[:0], reply.([]any)...)
+		array, _ := reply.([]any)
+		buffer = append(buffer[:0], array...)
 		return buffer
 	})
 }

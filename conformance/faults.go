@@ -3,6 +3,7 @@ package conformance
 import (
 	"context"
 	"errors"
+	"fmt"
 	"time"
 
 	"github.com/redlatch/redlatch"
@@ -27,6 +28,8 @@ var faultCases = []testCase{
 		"locks do not wait for a minority of the nodes"},
 	{"Faults/StallLeavesThePoolAlone", testStallLeavesThePoolAlone,
 		"the client belongs to the application, so an adapter never closes its idle connections"},
+	{"Faults/HungServer", testHungServer,
+		"a call may outlive its context, but must return eventually; see Options.MaxOverrun"},
 	{"Faults/SilentSubscription", testSilentSubscription,
 		"a subscription whose connection has gone silent is replaced, so Subscribe must end with its context even then"},
 	{"Faults/DroppedConnections", testDroppedConnections,
@@ -194,6 +197,44 @@ func testStallLeavesThePoolAlone(e *env) {
 		if wasIdle && after.Closed && !before[i].Closed {
 			e.Fatal("an idle connection was closed after a call on another connection had timed out")
 		}
+	}
+}
+
+func testHungServer(e *env) {
+	s, p := e.connectThroughProxy(e.addrs[0])
+	e.mustSend(s, e.script(`return 1`))
+	methods := methodsOf(s)
+	p.Stall(proxy.Replies)
+
+	const timeout = 100 * time.Millisecond
+	ctx, cancel := context.WithTimeout(e.ctx, timeout)
+	defer cancel()
+	returned := async(func() error {
+		return concurrently(len(methods), func(i int) error {
+			if reply, err := methods[i].send(ctx, e.script(`return 'late'`)); err == nil {
+				return fmt.Errorf("%s returned %#v, although no reply arrived", methods[i].name, reply)
+			}
+			return nil
+		})
+	})
+	select {
+	case err := <-returned:
+		e.must(err, "calling a hung server")
+	case <-time.After(timeout + e.opts.MaxOverrun):
+		e.Fatalf("a call had not returned %v after its deadline", e.opts.MaxOverrun)
+	}
+
+	// The late replies must not be taken for those of other calls. Connections that the client has given up
+	// may still cause errors.
+	p.Resume()
+	for _, m := range methods {
+		e.eventually(nil, m.name+" after the server has recovered", func() error {
+			reply, err := m.send(e.ctx, e.script(`return 'current'`))
+			if err == nil {
+				e.must(checkReply(reply, nil, "current"), m.name+" after a call had timed out")
+			}
+			return err
+		})
 	}
 }
 

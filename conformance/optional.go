@@ -197,12 +197,20 @@ func testWaitUsesTheSameConnection(e *env) {
 	e.Error("no connection carried the call followed by WAIT 7 25")
 }
 
+// requireReplication skips the case on a server that only pretends to support WAIT, as miniredis does.
+func (e *env) requireReplication(s core.Scripter) {
+	if _, err := send(e.ctx, s, e.script(`return redis.call('INFO', 'replication')`)); failure.Reply(err) != "" {
+		e.Skipf("the server does not report on replication: %v", err)
+	}
+}
+
 var replicaOffset = regexp.MustCompile(`,offset=(\d+)`)
 
 // testWaitCountsReplicas needs no proxy, so it also runs on Sentinel and Cluster deployments.
 func testWaitCountsReplicas(e *env) {
 	s := e.connect()
 	waiter := implements[core.ReplicaWaiter](e, s)
+	e.requireReplication(s)
 
 	calls := []core.Call{write(e.key("k"))}
 	_, acknowledged, err := waiter.PipelineAndWait(e.ctx, calls, tooManyReplicas, time.Millisecond)
@@ -254,6 +262,7 @@ func testRejectedWait(e *env) {
 func testOtherCallsProceedDuringWait(e *env) {
 	s := e.connect()
 	waiter := implements[core.ReplicaWaiter](e, s)
+	e.requireReplication(s)
 	exists := e.script(`return redis.call('EXISTS', KEYS[1])`)
 	e.mustSend(s, exists)
 

@@ -16,7 +16,6 @@ import (
 
 	"github.com/redlatch/redlatch/core"
 	"github.com/redlatch/redlatch/internal/failure"
-	"github.com/redlatch/redlatch/internal/proxy"
 )
 
 var scripterCases = []testCase{
@@ -46,8 +45,6 @@ var scripterCases = []testCase{
 		"a call either waits for a free connection or fails with core.ErrPoolExhausted"},
 	{"Scripter/PassesTheContext", testPassesTheContext,
 		"the context is passed to the client"},
-	{"Scripter/HungServer", testHungServer,
-		"a call may outlive its context, but must return eventually; see Options.MaxOverrun"},
 }
 
 // A method is one of the ways to send a call through an adapter. The rules for keys, replies and errors are
@@ -309,43 +306,5 @@ func testPassesTheContext(e *env) {
 		if !ctx.used.Load() {
 			e.Errorf("%s never used its context", m.name)
 		}
-	}
-}
-
-func testHungServer(e *env) {
-	s, p := e.connectThroughProxy(e.addrs[0])
-	e.mustSend(s, e.script(`return 1`))
-	methods := methodsOf(s)
-	p.Stall(proxy.Replies)
-
-	const timeout = 100 * time.Millisecond
-	ctx, cancel := context.WithTimeout(e.ctx, timeout)
-	defer cancel()
-	returned := async(func() error {
-		return concurrently(len(methods), func(i int) error {
-			if reply, err := methods[i].send(ctx, e.script(`return 'late'`)); err == nil {
-				return fmt.Errorf("%s returned %#v, although no reply arrived", methods[i].name, reply)
-			}
-			return nil
-		})
-	})
-	select {
-	case err := <-returned:
-		e.must(err, "calling a hung server")
-	case <-time.After(timeout + e.opts.MaxOverrun):
-		e.Fatalf("a call had not returned %v after its deadline", e.opts.MaxOverrun)
-	}
-
-	// The late replies must not be taken for those of other calls. Connections that the client has given up
-	// may still cause errors.
-	p.Resume()
-	for _, m := range methods {
-		e.eventually(nil, m.name+" after the server has recovered", func() error {
-			reply, err := m.send(e.ctx, e.script(`return 'current'`))
-			if err == nil {
-				e.must(checkReply(reply, nil, "current"), m.name+" after a call had timed out")
-			}
-			return err
-		})
 	}
 }

@@ -1,6 +1,7 @@
 package rueidis_test
 
 import (
+	"os"
 	"testing"
 
 	"github.com/redis/rueidis"
@@ -33,6 +34,10 @@ func runSuite(t *testing.T, opts rueidis.ClientOption) {
 
 func newClient(t *testing.T, addr string, opts rueidis.ClientOption) rueidis.Client {
 	opts.InitAddress = []string{addr}
+	if os.Getenv("REDLATCH_KIND") == "embedded" {
+		// miniredis has no client-side caching, and claims to be a cluster.
+		opts.DisableCache, opts.ForceSingleClient = true, true
+	}
 	client, err := rueidis.NewClient(opts)
 	if err != nil {
 		t.Fatal(err)

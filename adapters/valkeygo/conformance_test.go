@@ -3,6 +3,7 @@
 package valkeygo_test
 
 import (
+	"os"
 	"testing"
 
 	"github.com/valkey-io/valkey-go"
@@ -35,6 +36,10 @@ func runSuite(t *testing.T, opts valkey.ClientOption) {
 
 func newClient(t *testing.T, addr string, opts valkey.ClientOption) valkey.Client {
 	opts.InitAddress = []string{addr}
+	if os.Getenv("REDLATCH_KIND") == "embedded" {
+		// miniredis has no client-side caching, and claims to be a cluster.
+		opts.DisableCache, opts.ForceSingleClient = true, true
+	}
 	client, err := valkey.NewClient(opts)
 	if err != nil {
 		t.Fatal(err)
