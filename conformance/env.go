@@ -212,8 +212,11 @@ func normalize(reply any) any {
 
 // checkReply returns an error unless a call has succeeded with the wanted reply.
 func checkReply(got any, err error, want any) error {
-	if got = normalize(got); err != nil || !reflect.DeepEqual(got, want) {
-		return fmt.Errorf("got %.200s and the error %v, want %.200s", describe(got), err, describe(want))
+	if err != nil {
+		return err
+	}
+	if got = normalize(got); !reflect.DeepEqual(got, want) {
+		return fmt.Errorf("got %.200s, want %.200s", describe(got), describe(want))
 	}
 	return nil
 }
