@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -137,7 +138,12 @@ func TestWaiterIsNotified(t *testing.T) {
 
 		start := time.Now()
 		first := mustLock(t, holder.Mutex("report"))
-		time.AfterFunc(10*time.Second, func() { mustRelease(t, first) })
+		var wg sync.WaitGroup
+		defer wg.Wait()
+		wg.Go(func() {
+			time.Sleep(10 * time.Second)
+			mustRelease(t, first)
+		})
 		mustRelease(t, mustLock(t, waiter.Mutex("report")))
 
 		if waited := time.Since(start); waited < 10*time.Second || waited > 11*time.Second {
