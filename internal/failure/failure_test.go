@@ -24,6 +24,7 @@ func TestErrorRepliesAreClassified(t *testing.T) {
 		"BUSY Redis is busy running a script.":                failure.Transient,
 		"ERR max number of clients + cluster connections":     failure.Transient,
 		"ERR Unable to execute command 'exists' in script":    failure.Transient,
+		"ERR Invalid argument":                                failure.Transient, // from twemproxy
 		"ERR Connection refused":                              failure.Transient, // from a proxy
 		"BUSYKEY Target key name already exists.":             failure.Permanent, // only starts like BUSY
 		"WRONGPASS invalid username-password pair":            failure.Permanent,

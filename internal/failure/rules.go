@@ -60,4 +60,5 @@ var Rules = []Rule{
 // their server.
 var NetworkPhrases = []string{
 	"connection", "timed out", "timeout", "broken pipe", "unreachable", "no route", "host is down", "upstream",
+	"invalid argument", // twemproxy, when the connection to its server closes without an error
 }
