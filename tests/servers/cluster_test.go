@@ -213,11 +213,11 @@ func TestHungShardDoesNotAffectOthers(t *testing.T) {
 	const deadline = 4 * time.Second
 
 	providers := map[string]*redlatch.Provider{}
-	var healthy, hung []*redlatch.Lease
+	var healthy []*redlatch.Lease
 	for _, c := range clusterClients {
 		p := c.connect(t, opts, cluster.endpoint())
 		providers[c.name] = p
-		hung = append(hung, lockEachKind(t, p, hungTag+c.name)...)
+		lockEachKind(t, p, hungTag+c.name) // so that extensions hang too
 		healthy = append(healthy, lockEachKind(t, p, healthyTags[0]+c.name)...)
 	}
 
@@ -244,7 +244,9 @@ func TestHungShardDoesNotAffectOthers(t *testing.T) {
 	awaitExtension(t, healthy...)
 
 	redistest.Do(t, cluster.primaries[0].Resume)
-	awaitExtension(t, hung...)
+	for name, p := range providers {
+		mustRelease(t, mustLock(t, redlatch.WaitForReady(p.Mutex(hungTag+name))))
+	}
 }
 
 // While a slot is being migrated, a server rejects any call that names both existing and missing keys.

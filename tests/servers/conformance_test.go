@@ -8,7 +8,8 @@ import (
 	"github.com/redlatch/redlatch/core"
 )
 
-// Each adapter's own tests run the conformance suite on standalone servers.
+// Each adapter's own tests run the conformance suite on standalone servers. Its cases run in parallel with
+// each other, so these tests do not also run in parallel with the rest.
 func testConformance(t *testing.T, clients []client, e endpoint, discovers string) {
 	for _, c := range clients {
 		t.Run(c.name, func(t *testing.T) {
@@ -19,12 +20,10 @@ func testConformance(t *testing.T, clients []client, e endpoint, discovers strin
 }
 
 func TestConformanceOnCluster(t *testing.T) {
-	t.Parallel()
 	cluster := startReplicatedCluster(t, time.Hour)
 	testConformance(t, clusterClients, cluster.endpoint(), "a cluster client follows the slot map")
 }
 
 func TestConformanceOnSentinel(t *testing.T) {
-	t.Parallel()
 	testConformance(t, allClients, startSentinelGroup(t, 2).endpoint(), "the Sentinels say where the primary is")
 }

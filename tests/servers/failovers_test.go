@@ -61,6 +61,7 @@ type uniqueLocker struct {
 	granted, grantedTwice int
 	affectedFailovers     int // in which some lock was granted twice
 	lastGrant             time.Time
+	lastErr               error
 	longestGap            time.Duration // between two grants
 }
 
@@ -90,16 +91,19 @@ func (l *uniqueLocker) run(ctx context.Context) {
 		l.attempts++
 		mutex := l.provider.Mutex(fmt.Sprint(l.client.name, "/", l.minReplicas, "/", l.attempts))
 		calls.Go(func() {
-			if lease, err := mutex.TryLock(ctx); err == nil {
-				l.record(lease)
-			}
+			l.record(mutex.TryLock(ctx))
 		})
 	}
 }
 
-func (l *uniqueLocker) record(lease *redlatch.Lease) {
+func (l *uniqueLocker) record(lease *redlatch.Lease, err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	if err != nil {
+		l.lastErr = err
+		return
+	}
+
 	if len(l.leases) > 0 {
 		l.longestGap = max(l.longestGap, time.Since(l.lastGrant))
 	}
@@ -110,12 +114,18 @@ func (l *uniqueLocker) record(lease *redlatch.Lease) {
 
 func (l *uniqueLocker) awaitGrant(t *testing.T) {
 	t.Helper()
-	start := time.Now()
-	eventually(t, fmt.Sprint(l.client.name, " with MinReplicas=", l.minReplicas, " gets a lock"), func() bool {
+	for start := time.Now(); ; time.Sleep(20 * time.Millisecond) {
 		l.mu.Lock()
-		defer l.mu.Unlock()
-		return l.lastGrant.After(start)
-	})
+		lastGrant, lastErr := l.lastGrant, l.lastErr
+		l.mu.Unlock()
+
+		if lastGrant.After(start) {
+			return
+		}
+		if time.Since(start) > waitLimit {
+			t.Fatalf("%s with MinReplicas=%d gets no lock: %v", l.client.name, l.minReplicas, lastErr)
+		}
+	}
 }
 
 // countDoubleGrants lets rival try each lock that the locker holds, and then releases them.
@@ -125,7 +135,7 @@ func (l *uniqueLocker) countDoubleGrants(t *testing.T, rival *redlatch.Provider)
 	for _, lease := range l.leases {
 		err := tryLockAndRelease(t.Context(), rival.Mutex(lease.Name()))
 		if err != nil && !errors.Is(err, redlatch.ErrNotAcquired) {
-			t.Fatal(err)
+			t.Error(err)
 		}
 		if err == nil && lease.Context().Err() == nil {
 			l.grantedTwice++
@@ -164,8 +174,9 @@ func failOverUnderLoad(t *testing.T, g *sentinelGroup, lockers []*uniqueLocker, 
 
 	rival := goRedisClient.connect(t, nil, g.primary.endpoint())
 	for _, l := range lockers {
-		l.countDoubleGrants(t, rival)
+		running.Go(func() { l.countDoubleGrants(t, rival) })
 	}
+	running.Wait()
 }
 
 // BenchmarkMinReplicas measures a TryLock and its Release on a primary with two replicas. With one caller,

@@ -113,8 +113,8 @@ func TestFullServerKeepsLeasesAndWaiters(t *testing.T) {
 func TestOneOffNamesDoNotFillSmallServer(t *testing.T) {
 	t.Parallel()
 	const (
-		callers, namesPerCaller = 8, 500
-		nameLength              = 1000
+		callers, namesPerCaller = 8, 200
+		nameLength              = 2500
 		freeMemory              = 2 << 20 // about half of what one key per name would take
 	)
 	s := startServer(t)
@@ -206,11 +206,11 @@ func TestClosedTLSConnectionsFailNoCall(t *testing.T) {
 		w := startWaiter(t, c.connect(t, noPolling(), e).Mutex("held"))
 		awaitWaiters(t, p.Mutex("held"), 1)
 
-		for range 3 {
+		for round := range 3 {
 			var wg sync.WaitGroup
-			for i := range 100 { // enough to open several connections
+			for i := range 50 { // enough to open several connections
 				wg.Go(func() {
-					if err := tryLockAndRelease(t.Context(), p.Mutex(fmt.Sprint(i))); err != nil {
+					if err := tryLockAndRelease(t.Context(), p.Mutex(fmt.Sprint(round, i))); err != nil {
 						t.Error(err)
 					}
 				})

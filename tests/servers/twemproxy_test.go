@@ -14,8 +14,8 @@ import (
 	"github.com/redlatch/redlatch/election"
 )
 
-// While its server is down, twemproxy replies "ERR Connection refused". That looks like a permanent error,
-// but must end nothing that is waiting. twemproxy has no Pub/Sub, so waiters poll.
+// While its server is down, twemproxy replies with errors such as "ERR Connection refused". They look
+// permanent, but must end nothing that is waiting. twemproxy has no Pub/Sub, so waiters poll.
 //
 // The test uses redigo, because the other clients start with HELLO, at which twemproxy closes the connection.
 func TestWaitersSurviveRestartBehindTwemproxy(t *testing.T) {
@@ -31,7 +31,7 @@ func TestWaitersSurviveRestartBehindTwemproxy(t *testing.T) {
 	awaitWaiters(t, newMutex("job"), 1)
 
 	redistest.Do(t, s.Kill)
-	mustFailTemporarily(t, newMutex("free"), "ERR Connection refused")
+	mustFailTemporarily(t, newMutex("free"), "ERR")
 	ready := startWaiter(t, redlatch.WaitForReady(newMutex("free")))
 	ctx, resign := context.WithCancel(testContext(t))
 	defer resign()
