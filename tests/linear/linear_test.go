@@ -7,7 +7,6 @@ import (
 	"math/rand/v2"
 	"os"
 	"slices"
-	"strconv"
 	"strings"
 	"sync"
 	"testing"
@@ -204,7 +203,6 @@ func TestModelCatchesBugs(t *testing.T) {
 	t.Parallel()
 	to := func(value string) func(string) string { return func(string) string { return value } }
 	replace := func(from, to string) func(string) string { return strings.NewReplacer(from, to).Replace }
-	clock := func(string) string { return strconv.FormatInt(time.Now().UnixMicro(), 10) }
 
 	server := startServer(t, "")
 	for _, tt := range []struct {
@@ -212,11 +210,6 @@ func TestModelCatchesBugs(t *testing.T) {
 		kind lockKind
 		bug  bug
 	}{
-		{"lock expires early", mutex, setArg("acquire", acquireTTLArg, to("1"))},
-		{"lock expires late", mutex, setArg("acquire", acquireTTLArg, to("200"))},
-		{"extension does nothing", mutex, setArg("extend", extendTTLArg, to("0"))},
-		{"late request shortens the TTL", rwMutex, setArg("setttl", versionArg, clock)},
-		{"minimum hold time is ignored", mutex, setArg("release", minHoldArg, to("1"))},
 		{"waiter jumps the queue", mutex, setArg("acquire", ticketArg, to("-1"))},
 		{"writer joins readers", rwMutex, setArg("acquire", modeArg, to("read"))},
 		{"one permit too many", semaphore, setArg("acquire", modeArg, replace("/4", "/5"))},
@@ -231,5 +224,44 @@ func TestModelCatchesBugs(t *testing.T) {
 			}
 			t.Error("the model accepted every history")
 		})
+	}
+}
+
+// Bugs in timing show up in a run only if the machine is fast enough, so the model's rules for time are tested
+// on fixed histories. Each ends with a second client's TryLock, for which exactly one reply is correct.
+func TestModelKnowsWhenHoldersExpire(t *testing.T) {
+	t.Parallel()
+	const short, long, pause = 10 * time.Millisecond, time.Second, 100 * time.Millisecond
+	acquire := func(ttl time.Duration) request { return request{Script: "acquire", Mode: "write", TTL: ttl} }
+	setTTL := func(ttl time.Duration, version int64) request {
+		return request{Script: "setttl", TTL: ttl, Version: version, MayShorten: true}
+	}
+
+	for _, tt := range []struct {
+		name     string
+		requests []request // of the first client, which all succeed
+		want     int64
+	}{
+		{"before the TTL ends", []request{acquire(long)}, refused},
+		{"after the TTL has ended", []request{acquire(short)}, ok},
+		{"after an extension", []request{acquire(short), {Script: "extend", TTL: long}}, refused},
+		{"after a late request to shorten", []request{acquire(short), setTTL(long, 2), setTTL(short, 1)}, refused},
+		{"during a minimum hold time", []request{acquire(short), {Script: "release", TTL: long}}, refused},
+		{"after a release", []request{acquire(long), {Script: "release"}}, ok},
+	} {
+		for _, status := range []int64{refused, ok} {
+			var history []porcupine.Operation
+			for i, req := range tt.requests {
+				req.Start, req.End = time.Duration(2*i), time.Duration(2*i+1)
+				history = append(history, operation(req, reply{Status: ok}))
+			}
+			second := acquire(long)
+			second.ID, second.Start, second.End = "second", pause, pause+1
+			history = append(history, operation(second, reply{Status: status}))
+
+			if got := porcupine.CheckOperations(model, history); got != (status == tt.want) {
+				t.Errorf("%s: the model accepts %s: %t", tt.name, statusNames[status], got)
+			}
+		}
 	}
 }

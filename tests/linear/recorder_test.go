@@ -125,10 +125,13 @@ func (r *recorder) deliver(source string, keys, args []string) (any, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	got := parseReply(value)
-	op := porcupine.Operation{Input: req, Output: got, Call: int64(req.Start), Return: int64(req.End)}
-	r.history = append(r.history, op)
+	r.history = append(r.history, operation(req, got))
 	r.counts[script+" "+statusNames[got.Status]]++
 	return value, nil
+}
+
+func operation(req request, got reply) porcupine.Operation {
+	return porcupine.Operation{Input: req, Output: got, Call: int64(req.Start), Return: int64(req.End)}
 }
 
 var scriptHeader = regexp.MustCompile(`^(acquire|extend|setttl|release)\.lua:`)
