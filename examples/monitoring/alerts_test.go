@@ -51,8 +51,16 @@ var incidents = []struct {
 		},
 	},
 	{
-		name:  "short failover",
-		start: func(s *service) { s.failNodes(17*time.Second, 0, 1, 2) },
+		name: "short failover",
+		start: func(s *service) {
+			// Calls fail both before and after a scrape, so Prometheus sees their number rise.
+			time.Sleep(scrapeInterval - 8*time.Second)
+			s.failNodes(16*time.Second, 0, 1, 2)
+			for range 15 {
+				s.mutex(0, "order/1").TryLock(s.ctx)
+				time.Sleep(time.Second)
+			}
+		},
 	},
 	{
 		name: "one order hangs and a call waits for it",
