@@ -87,12 +87,12 @@ func TestLockerRunsJobOnceDespiteShortOutage(t *testing.T) {
 
 // The first replica runs the job, and the others are still retrying when the node comes back.
 func TestLockerDoesNotRepeatJobAfterOutage(t *testing.T) {
-	for _, percent := range []time.Duration{60, 95, 105} {
+	for _, percent := range []int{60, 95, 105} {
 		t.Run(fmt.Sprintf("recovery=%d%%", percent), func(t *testing.T) {
 			forEachConfiguration(t, func(t *testing.T, s *service, minHold time.Duration) {
 				s.sleepUntil(2, 7*time.Millisecond)
 				s.node.Fail(nil)
-				s.sleepUntil(2, minHold*percent/100)
+				s.sleepUntil(2, minHold*time.Duration(percent)/100)
 				s.node.Recover()
 				s.wantEachRunOnce(t)
 			})

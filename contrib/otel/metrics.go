@@ -149,11 +149,11 @@ func nodeOption(index int, addr string) metric.MeasurementOption {
 // A quantile can be off by the width of its bucket, so each boundary is at most 1.5 times the previous one. They
 // lie a little above round numbers, because work that is meant to take one second takes a little longer.
 func durationBuckets(low, high time.Duration) (bounds []float64) {
-	for decade := low; ; decade *= 10 {
-		for _, tenths := range []time.Duration{11, 16, 24, 35, 52, 75} {
+	for decade := low.Nanoseconds(); ; decade *= 10 {
+		for _, tenths := range []int64{11, 16, 24, 35, 52, 75} {
 			bound := decade / 10 * tenths
 			bounds = append(bounds, float64(bound)/float64(time.Second))
-			if bound >= high {
+			if bound >= high.Nanoseconds() {
 				return bounds
 			}
 		}

@@ -30,6 +30,7 @@ func lockForAMinute(ctx context.Context, locks *redlatch.Provider) error {
 	return err
 }
 
+//nolint:errcheck // this is how the library is commonly used
 func withRedsync(ctx context.Context, rs *redsync.Redsync, work Work) error {
 	mutex := rs.NewMutex("report")
 	if err := mutex.LockContext(ctx); err != nil {
@@ -43,6 +44,7 @@ func afterRedsync(ctx context.Context, locks *redlatch.Provider, work Work) erro
 	return redlatch.Do(ctx, redlatch.Within(locks.Mutex("report"), 5*time.Second), work)
 }
 
+//nolint:errcheck // this is how the library is commonly used
 func withRedislock(ctx context.Context, locker *redislock.Client, work Work) error {
 	lock, err := locker.Obtain(ctx, "report", 30*time.Second, nil)
 	if errors.Is(err, redislock.ErrNotObtained) {

@@ -135,10 +135,10 @@ func (h handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	var held *owned.HeldError
 	switch {
 	case err == nil:
-		w.Write(body)
+		_, _ = w.Write(body)
 	case errors.As(err, &held):
 		w.WriteHeader(http.StatusLocked)
-		w.Write(held.Holder.Data)
+		_, _ = w.Write(held.Holder.Data)
 	case errors.Is(err, owned.ErrNotLocked):
 		http.Error(w, "this run does not hold the lock", http.StatusConflict)
 	case errors.Is(err, redlatch.ErrInvalid):

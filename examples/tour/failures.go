@@ -98,7 +98,7 @@ func (t *tour) outage(ctx context.Context) error {
 	var nodeErr *redlatch.NodeError
 	invoice := grace.locks.Mutex("invoice")
 	if _, err := redlatch.Within(invoice, time.Second).Lock(ctx); !errors.As(err, &nodeErr) {
-		return fmt.Errorf("without a majority, Lock returned %v instead of a NodeError", err)
+		return fmt.Errorf("without a majority, Lock did not return a NodeError: %w", err)
 	}
 	t.event("grace", "gives up on a third lock after a second, with an error that names the servers")
 
