@@ -15,7 +15,7 @@ check: ## Run gofmt, go vet and the tests that need no server (under 1 min; need
 	@scripts/test.sh style unit
 
 test: ## Also test the adapters, the command and the integrations (under 4 min; uses Docker or redis-server if present)
-	@scripts/test.sh style unit adapters command integrations
+	@scripts/test.sh style unit adapters command integrations load
 
 test-all: ## Run every test, on every server and client version (about 20 min; .ci/run lists what it needs)
 	@scripts/test.sh race adapters-in-depth server-versions command integrations examples system tools
@@ -26,11 +26,11 @@ test-oldest-go: ## Test the modules that support the oldest Go; GOROOT_OLDEST is
 lint: ## Run golangci-lint and luacheck, and check go.mod files and generated code
 	@scripts/lint.sh
 
-sim: ## Simulate random faults for HOURS=10 of virtual time, starting at SEED=1
-	go test -C tests/sim -timeout 0 -v -run '^TestSimulation$$' -hours $(or $(HOURS),10) -seed $(or $(SEED),1)
+sim: ## Simulate random faults for HOURS=10 of virtual time, from a random SEED
+	scripts/sim.sh $(or $(HOURS),10) $(SEED)
 
 chaos: ## Inject faults into real servers and processes for FOR=2m per deployment; ONLY=sentinel picks one
-	go test -C tests/chaos -timeout 0 -v -run 'TestChaos/$(ONLY)' -for $(or $(FOR),2m) $(if $(SEED),-seed $(SEED))
+	go test -C tests/chaos -timeout 0 -run 'TestChaos/$(ONLY)' -for $(or $(FOR),2m) $(if $(SEED),-seed $(SEED))
 
 spec: ## Check the Spin models of the protocol (needs spin); ONLY=mutex picks one
 	@scripts/spec.sh $(ONLY)

@@ -1,25 +1,26 @@
 #!/usr/bin/env bash
-# Repeats some simulated runs, then simulates clusters for some real time, from a seed
-# on, and until enough was done; prints what that was in sum, or the runs that failed.
-# What is less than the floors in sim_test.go after LIMIT is a failure, too.
+# Runs the random simulation (tests/sim) for a number of virtual hours, and prints what it did and found.
 #
-# A run is for one processor. So two processes share what is to be done, the second one from
-# a million seeds later on.
+#   scripts/sim.sh [HOURS [SEED]]
 #
-#   scripts/sim.sh TIME SEED [LIMIT]
+# The defaults are 100 hours and a random first seed. A simulation uses one processor, so two processes share the
+# hours. The second starts a million seeds later.
 set -euo pipefail
-cd "$(dirname "$0")/../tests"
-export GOWORK=off REDLATCH_SIM_TIME=$1 REDLATCH_SIM_LIMIT=${3:-4m} REDLATCH_SIM_PROCESSES=2
+hours=${1:-100}
+seed=${2:-$((RANDOM * 32768 + RANDOM))}
+
+cd "$(dirname "$0")/../tests/sim"
 tmp=$(mktemp -d)
 trap 'rm -rf "$tmp"' EXIT
-go test -c -o "$tmp/sim" ./sim
-simulate() { # SEED TESTS
-	(cd sim && REDLATCH_SIM_SEED=$1 "$tmp/sim" -test.timeout 2h -test.v -test.run "$2") |
-		sed -u '/^=== RUN/d; /--- PASS: .*seed=/d; /, trace /d'
+GOWORK=off go test -c -o "$tmp/sim" .
+
+simulate() {
+	"$tmp/sim" -test.run '^TestSimulation$' -hours $(((hours + 1) / 2)) -seed "$1"
 }
-simulate $(($2 + 1000000)) '^TestSimulation$' >"$tmp/second" &
-failed=
-simulate "$2" '^(TestSeedsRepeat|TestSimulation)$' || failed=yes
-wait $! || failed=yes
+
+simulate $((seed + 1000000)) >"$tmp/second" 2>&1 &
+status=0
+simulate "$seed" || status=1
+wait $! || status=1
 cat "$tmp/second"
-[ -z "$failed" ]
+exit $status

@@ -22,6 +22,7 @@ suite_unit() {
 suite_race() {
 	step . with_servers -- go test -race ./...
 	step tests go test -race -short ./virtual
+	step tests go test -race -short -run TestSimulation ./sim
 }
 
 # Each adapter's go.mod requires the oldest client that it supports.
@@ -55,6 +56,10 @@ suite_server_versions() {
 
 suite_command() {
 	step cmd/redlatch go test -count=1 ./...
+}
+
+suite_load() {
+	step tests go test -short ./load
 }
 
 suite_integrations() {

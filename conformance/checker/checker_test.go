@@ -1,8 +1,7 @@
 package checker_test
 
 import (
-	"errors"
-	"strings"
+	"cmp"
 	"testing"
 	"time"
 
@@ -11,195 +10,177 @@ import (
 
 var epoch = time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)
 
-// at is the moment ms milliseconds after the epoch.
-func at(ms int) time.Time {
-	return epoch.Add(time.Duration(ms) * time.Millisecond)
-}
-
-// held is a claim from one moment to another, asked for 1 ms before the grant.
-func held(kind checker.Kind, from, to int, token int64) checker.Claim {
-	return checker.Claim{
-		Name: "a", Client: "c", Kind: kind, Slot: checker.NoSlot, Token: token,
-		Asked: at(from - 1), Granted: at(from), Released: at(to), ValidUntil: at(from + 30000),
-	}
-}
-
-func permit(from, to, limit, slot int, token int64) checker.Claim {
-	c := held(checker.Permit, from, to, token)
-	c.Limit, c.Slot = limit, slot
-	return c
-}
-
-func waited(kind checker.Kind, asked, granted, to int) checker.Claim {
-	c := held(kind, granted, to, 0)
-	c.Asked = at(asked)
-	return c
-}
-
-func gaveUp(asked, until int) checker.Claim {
-	return checker.Claim{Name: "a", Client: "w", Kind: checker.Exclusive, Slot: checker.NoSlot, Asked: at(asked), GaveUp: at(until)}
-}
-
-func with(c checker.Claim, change func(*checker.Claim)) checker.Claim {
-	change(&c)
-	return c
-}
-
-func TestCheck(t *testing.T) {
-	const ex, sh = checker.Exclusive, checker.Shared
-	tests := []struct {
-		name   string
-		claims []checker.Claim
-		rules  *checker.Rules
-		want   []string // the rules broken, in order
-	}{
-		{name: "nothing"},
-		{name: "one after the other", claims: []checker.Claim{held(ex, 0, 10, 1), held(ex, 10, 20, 2)}},
-		{name: "exclusive overlap", claims: []checker.Claim{held(ex, 0, 10, 1), held(ex, 9, 20, 2)}, want: []string{checker.RuleExclusion}},
-		{name: "overlap recorded backwards", claims: []checker.Claim{held(ex, 9, 20, 2), held(ex, 0, 10, 1)}, want: []string{checker.RuleExclusion}},
-		{name: "different names", claims: []checker.Claim{
-			held(ex, 0, 10, 1), with(held(ex, 5, 15, 1), func(c *checker.Claim) { c.Name = "b" }),
-		}},
-		{name: "readers together", claims: []checker.Claim{held(sh, 0, 10, 0), held(sh, 5, 20, 0), held(sh, 6, 7, 0)}},
-		{name: "reader during writer", claims: []checker.Claim{held(ex, 0, 10, 1), held(sh, 5, 20, 0)}, want: []string{checker.RuleExclusion}},
-		{name: "writer during the longest of three readers", claims: []checker.Claim{
-			held(sh, 0, 100, 0), held(sh, 5, 20, 0), held(sh, 6, 7, 0), held(ex, 90, 110, 1),
-		}, want: []string{checker.RuleExclusion}},
-		{name: "the deadline ends a claim", claims: []checker.Claim{
-			with(held(ex, 0, 50, 1), func(c *checker.Claim) { c.ValidUntil = at(10) }), held(ex, 10, 20, 2),
-		}},
-		{name: "a loss ends a claim", claims: []checker.Claim{
-			with(held(ex, 0, 50, 1), func(c *checker.Claim) { c.Released, c.Lost = time.Time{}, at(10) }), held(ex, 10, 20, 2),
-		}},
-		{name: "an open claim lasts", claims: []checker.Claim{
-			with(held(ex, 0, 50, 1), func(c *checker.Claim) { c.Released, c.ValidUntil = time.Time{}, time.Time{} }), held(ex, 100000, 100001, 2),
-		}, want: []string{checker.RuleExclusion}},
-		{name: "released, and held at least for longer", claims: []checker.Claim{
-			with(held(ex, 0, 5, 1), func(c *checker.Claim) { c.AtLeast = ms(20) }), held(ex, 19, 30, 2),
-		}, want: []string{checker.RuleExclusion}},
-		{name: "held at least for a time that is over", claims: []checker.Claim{
-			with(held(ex, 0, 5, 1), func(c *checker.Claim) { c.AtLeast = ms(20) }), held(ex, 20, 30, 2),
-		}},
-		{name: "granted after its own deadline: never held", claims: []checker.Claim{
-			held(ex, 0, 50, 1), with(held(ex, 20, 30, 2), func(c *checker.Claim) { c.ValidUntil = at(15) }),
-		}},
-
-		{name: "permits up to the limit", claims: []checker.Claim{permit(0, 10, 2, 0, 1), permit(5, 20, 2, 1, 2), permit(10, 20, 2, 0, 3)}},
-		{name: "a permit too many", claims: []checker.Claim{permit(0, 10, 2, 0, 1), permit(5, 20, 2, 1, 2), permit(9, 20, 2, 2, 3)}, want: []string{checker.RuleCapacity}},
-		{name: "weights beyond the limit", claims: []checker.Claim{
-			with(permit(0, 10, 3, -1, 1), func(c *checker.Claim) { c.Weight = 2 }), with(permit(5, 20, 3, -1, 2), func(c *checker.Claim) { c.Weight = 2 }),
-		}, want: []string{checker.RuleCapacity}},
-		{name: "a slot twice", claims: []checker.Claim{permit(0, 10, 2, 1, 1), permit(5, 20, 2, 1, 2)}, want: []string{checker.RuleSlot}},
-		{name: "locks and permits under one name", claims: []checker.Claim{permit(0, 10, 2, 1, 1), held(ex, 50, 60, 2)}, want: []string{checker.RuleKinds}},
-
-		{name: "a token twice", claims: []checker.Claim{held(ex, 0, 10, 7), held(ex, 10, 20, 7)}, want: []string{checker.RuleUnique}},
-		{name: "a smaller token", claims: []checker.Claim{held(ex, 0, 10, 7), held(ex, 10, 20, 6), held(ex, 20, 30, 8)}, want: []string{checker.RuleOrder}},
-		{name: "a smaller token, much later", claims: []checker.Claim{held(ex, 0, 10, 7), held(ex, 10, 20, 8), held(ex, 20, 30, 5)}, want: []string{checker.RuleOrder}},
-		{name: "a smaller token, recorded after its validity", claims: []checker.Claim{
-			held(ex, 10, 20, 7), with(held(ex, 30, 31, 6), func(c *checker.Claim) { c.Asked, c.ValidUntil = at(0), at(9) }),
-		}},
-		{name: "the same, but asked for after the greater one", claims: []checker.Claim{
-			held(ex, 10, 20, 7), with(held(ex, 30, 31, 6), func(c *checker.Claim) { c.Asked, c.ValidUntil = at(21), at(29) }),
-		}, want: []string{checker.RuleOrder}},
-		{name: "a smaller token, told not to mind", claims: []checker.Claim{held(ex, 0, 10, 7), held(ex, 10, 20, 6)}, rules: &checker.Rules{Forgotten: true}},
-		{name: "concurrent permits in either order", claims: []checker.Claim{
-			with(permit(10, 20, 2, 0, 2), func(c *checker.Claim) { c.Asked = at(0) }), with(permit(11, 20, 2, 1, 1), func(c *checker.Claim) { c.Asked = at(0) }),
-		}},
-		{name: "a later permit with a smaller token", claims: []checker.Claim{permit(0, 20, 2, 0, 2), permit(11, 20, 2, 1, 1)}, want: []string{checker.RuleOrder}},
-
-		{name: "a wait within its bound", claims: []checker.Claim{waited(ex, 0, 100, 200)}, rules: &checker.Rules{MaxWait: ms(100)}},
-		{name: "a wait too long", claims: []checker.Claim{waited(ex, 0, 101, 200)}, rules: &checker.Rules{MaxWait: ms(100)}, want: []string{checker.RuleWait}},
-		{name: "a wait too long and given up", claims: []checker.Claim{gaveUp(0, 101)}, rules: &checker.Rules{MaxWait: ms(100)}, want: []string{checker.RuleWait}},
-		{name: "a wait counted from the calm", claims: []checker.Claim{waited(ex, 0, 140, 200)}, rules: &checker.Rules{MaxWait: ms(100), Calm: at(50)}},
-		{name: "a wait that never ends", claims: []checker.Claim{with(gaveUp(0, 0), func(c *checker.Claim) { c.GaveUp = time.Time{} })},
-			rules: &checker.Rules{MaxWait: ms(100), Until: at(101)}, want: []string{checker.RuleWait}},
-
-		{name: "handed over in time", claims: []checker.Claim{held(ex, 0, 10, 0), waited(ex, 5, 30, 40)}, rules: &checker.Rules{MaxIdle: ms(20)}},
-		{name: "idle too long", claims: []checker.Claim{held(ex, 0, 10, 0), waited(ex, 5, 31, 40)}, rules: &checker.Rules{MaxIdle: ms(20)}, want: []string{checker.RuleIdle}},
-		{name: "idle without a waiter", claims: []checker.Claim{held(ex, 0, 10, 0), held(ex, 100, 110, 0)}, rules: &checker.Rules{MaxIdle: ms(20)}},
-		{name: "idle after a wait of no length", claims: []checker.Claim{gaveUp(5, 5), waited(ex, 5, 5, 10), held(ex, 100, 110, 0)}, rules: &checker.Rules{MaxIdle: ms(20)}},
-		{name: "idle while others give up", claims: []checker.Claim{held(ex, 0, 10, 0), waited(ex, 5, 31, 40), gaveUp(6, 20), gaveUp(7, 25)},
-			rules: &checker.Rules{MaxIdle: ms(20)}, want: []string{checker.RuleIdle}},
-		{name: "idle until the end", claims: []checker.Claim{held(ex, 0, 10, 0), with(gaveUp(5, 0), func(c *checker.Claim) { c.GaveUp = time.Time{} })},
-			rules: &checker.Rules{MaxIdle: ms(20), Until: at(50)}, want: []string{checker.RuleIdle}},
-		{name: "a claim that outlasts the end", claims: []checker.Claim{
-			with(permit(0, 0, 2, 0, 0), func(c *checker.Claim) { c.Released, c.ValidUntil = time.Time{}, at(100) }),
-			with(permit(45, 0, 2, 1, 0), func(c *checker.Claim) { c.Asked, c.Granted, c.Released = at(45), time.Time{}, time.Time{} }),
-		}, rules: &checker.Rules{MaxIdle: ms(20), Until: at(50)}},
-		{name: "idle in the storm only", claims: []checker.Claim{held(ex, 0, 10, 0), waited(ex, 5, 60, 70)}, rules: &checker.Rules{MaxIdle: ms(20), Calm: at(45)}},
-		{name: "a permit left unused", claims: []checker.Claim{permit(0, 100, 2, 0, 0), with(permit(50, 60, 2, 1, 0), func(c *checker.Claim) { c.Asked = at(10) })},
-			rules: &checker.Rules{MaxIdle: ms(20)}, want: []string{checker.RuleIdle}},
-		{name: "all permits used", claims: []checker.Claim{permit(0, 50, 1, 0, 0), with(permit(51, 60, 1, 0, 0), func(c *checker.Claim) { c.Asked = at(10) })},
-			rules: &checker.Rules{MaxIdle: ms(20)}},
-
-		{name: "served in order", claims: []checker.Claim{waited(ex, 0, 10, 20), waited(ex, 1, 20, 30), waited(ex, 2, 30, 40)}, rules: fair(0, 0)},
-		{name: "overtaken", claims: []checker.Claim{waited(ex, 0, 30, 40), waited(ex, 1, 10, 20), waited(ex, 2, 20, 30)}, rules: fair(1, 0), want: []string{checker.RuleFairness}},
-		{name: "overtaken, and not judged", claims: []checker.Claim{waited(ex, 0, 30, 40), waited(ex, 1, 10, 20), waited(ex, 2, 20, 30)},
-			rules: &checker.Rules{Fairness: &checker.Fairness{Of: func(c checker.Claim) bool { return c.Asked.After(at(0)) }}}},
-		{name: "overtaken as often as allowed", claims: []checker.Claim{waited(ex, 0, 30, 40), waited(ex, 1, 10, 20), waited(ex, 2, 20, 30)}, rules: fair(2, 0)},
-		{name: "readers that read together", claims: []checker.Claim{waited(sh, 0, 12, 20), waited(sh, 1, 10, 20), waited(sh, 2, 11, 13)}, rules: fair(0, 0)},
-		{name: "a reader overtaken by others that have read", claims: []checker.Claim{waited(sh, 0, 20, 30), waited(sh, 1, 10, 20), waited(sh, 2, 11, 13)},
-			rules: fair(1, 0), want: []string{checker.RuleFairness}},
-		{name: "overtaken within the slack", claims: []checker.Claim{waited(ex, 0, 30, 40), waited(ex, 1, 10, 20), waited(ex, 2, 20, 30)}, rules: fair(0, 5)},
-	}
-	for _, tt := range tests {
-		t.Run(tt.name, func(t *testing.T) {
-			var got []string
-			for _, v := range violations(t, checker.Check(tt.claims, tt.rules)) {
-				got = append(got, v.Rule)
-			}
-			if strings.Join(got, " ") != strings.Join(tt.want, " ") {
-				t.Errorf("got %q, want %q\n%v", got, tt.want, checker.Check(tt.claims, tt.rules))
-			}
-		})
-	}
-}
-
 func ms(n int) time.Duration { return time.Duration(n) * time.Millisecond }
 
-func fair(overtakes, slack int) *checker.Rules {
-	return &checker.Rules{Fairness: &checker.Fairness{MaxOvertakes: overtakes, Slack: ms(slack)}}
+// at returns the time n milliseconds after the epoch.
+func at(n int) time.Time { return epoch.Add(ms(n)) }
+
+// An acquisition has methods that return a modified copy, which keeps the tables short.
+type acquisition checker.Acquisition
+
+// held returns an acquisition that was requested a millisecond before its grant.
+func held(kind checker.Kind, from, to int) acquisition {
+	return acquisition{
+		Name: "a", Client: "c", Kind: kind, Slot: checker.NoSlot,
+		Requested: at(from - 1), Granted: at(from), Released: at(to), ValidUntil: at(from + 30000),
+	}
 }
 
-// violations takes a verdict apart.
-func violations(t *testing.T, err error) []*checker.Violation {
+func writer(from, to int) acquisition { return held(checker.Exclusive, from, to) }
+func reader(from, to int) acquisition { return held(checker.Shared, from, to) }
+
+func permits(weight, limit, from, to int) acquisition {
+	a := held(checker.Permit, from, to)
+	a.Weight, a.Limit = weight, limit
+	return a
+}
+
+func waiting(since int) acquisition {
+	return acquisition{Name: "a", Client: "c", Kind: checker.Exclusive, Slot: checker.NoSlot, Requested: at(since)}
+}
+
+func (a acquisition) named(name string) acquisition { a.Name = name; return a }
+func (a acquisition) token(n int64) acquisition     { a.Token = n; return a }
+func (a acquisition) slot(n int) acquisition        { a.Slot = n; return a }
+func (a acquisition) minHold(n int) acquisition     { a.MinHold = ms(n); return a }
+func (a acquisition) requested(n int) acquisition   { a.Requested = at(n); return a }
+func (a acquisition) gaveUp(n int) acquisition      { a.GaveUp = at(n); return a }
+func (a acquisition) lost(n int) acquisition        { a.Lost = at(n); return a }
+func (a acquisition) validUntil(n int) acquisition  { a.ValidUntil = at(n); return a }
+
+func (a acquisition) forever() acquisition {
+	a.Released, a.ValidUntil = time.Time{}, time.Time{}
+	return a
+}
+
+func check(rules *checker.Rules, history ...acquisition) []*checker.Violation {
+	var converted []checker.Acquisition
+	for _, a := range history {
+		converted = append(converted, checker.Acquisition(a))
+	}
+
+	var violations []*checker.Violation
+	if err := checker.Check(converted, rules); err != nil {
+		for _, e := range err.(interface{ Unwrap() []error }).Unwrap() {
+			violations = append(violations, e.(*checker.Violation))
+		}
+	}
+	return violations
+}
+
+// expect checks that the history has one violation of the given rule, or none if rule is empty.
+func expect(t *testing.T, rule, description string, rules *checker.Rules, history ...acquisition) {
 	t.Helper()
-	if err == nil {
-		return nil
-	}
-	var all []*checker.Violation
-	for _, e := range err.(interface{ Unwrap() []error }).Unwrap() {
-		var v *checker.Violation
-		if !errors.As(e, &v) {
-			t.Fatalf("got %T, want a *Violation", e)
-		}
-		all = append(all, v)
-	}
-	return all
-}
-
-func TestViolationNamesBothClaims(t *testing.T) {
-	first, second := held(checker.Exclusive, 0, 10, 41), held(checker.Exclusive, 9, 20, 42)
-	first.Client, second.Client = "alice", "bob"
-	err := checker.Check([]checker.Claim{first, second}, nil)
-	got := violations(t, err)
-	if len(got) != 1 || len(got[0].Claims) != 2 || got[0].Claims[0] != first || got[0].Claims[1] != second || !got[0].At.Equal(at(9)) {
-		t.Fatalf("got %+v", got)
-	}
-	for _, want := range []string{`exclusion broken on "a" at 2026-01-02T03:04:05.009000`, "for 1ms", "alice token 41", "bob token 42"} {
-		if !strings.Contains(err.Error(), want) {
-			t.Errorf("got %q, want it to name %q", err, want)
-		}
+	violations := check(rules, history...)
+	if rule == "" && len(violations) > 0 || rule != "" && (len(violations) != 1 || violations[0].Rule != rule) {
+		t.Errorf("%s: got %v, want %s", description, violations, cmp.Or(rule, "no violation"))
 	}
 }
 
-func TestManyViolationsAreCut(t *testing.T) {
-	var claims []checker.Claim
+const ok = ""
+
+func TestExclusion(t *testing.T) {
+	const violated = checker.RuleExclusion
+	expect(t, ok, "empty history", nil)
+	expect(t, ok, "consecutive writers", nil, writer(0, 10), writer(10, 20))
+	expect(t, violated, "overlapping writers", nil, writer(0, 10), writer(9, 20))
+	expect(t, violated, "recorded out of order", nil, writer(9, 20), writer(0, 10))
+	expect(t, ok, "different locks", nil, writer(0, 10), writer(5, 15).named("b"))
+	expect(t, ok, "concurrent readers", nil, reader(0, 10), reader(5, 20), reader(6, 7))
+	expect(t, violated, "reader during a writer", nil, writer(0, 10), reader(5, 20))
+	expect(t, violated, "writer during the longest reader", nil, reader(0, 100), reader(5, 20), writer(90, 110))
+	expect(t, ok, "the deadline ends a hold", nil, writer(0, 50).validUntil(10), writer(10, 20))
+	expect(t, ok, "a loss ends a hold", nil, writer(0, 50).lost(10), writer(10, 20))
+	expect(t, violated, "a hold without an end", nil, writer(0, 50).forever(), writer(100000, 100001))
+	expect(t, violated, "within the minimum hold time", nil, writer(0, 5).minHold(20), writer(19, 30))
+	expect(t, ok, "after the minimum hold time", nil, writer(0, 5).minHold(20), writer(20, 30))
+	expect(t, ok, "granted after its own deadline", nil, writer(0, 50), writer(20, 30).validUntil(15))
+}
+
+func TestPermits(t *testing.T) {
+	one := func(from, to int) acquisition { return permits(1, 2, from, to) }
+	expect(t, ok, "up to the limit", nil, one(0, 10).slot(0), one(5, 20).slot(1), one(10, 20).slot(0))
+	expect(t, checker.RuleCapacity, "one too many", nil, one(0, 10), one(5, 20), one(9, 20))
+	expect(t, checker.RuleCapacity, "weights above the limit", nil, permits(2, 3, 0, 10), permits(2, 3, 5, 20))
+	expect(t, checker.RuleSlot, "one slot twice", nil, one(0, 10).slot(1), one(5, 20).slot(1))
+	expect(t, ok, "the slot of a released lease", nil, one(0, 10).slot(1).minHold(50), one(15, 20).slot(1))
+	expect(t, checker.RuleKinds, "also used as a mutex", nil, one(0, 10), writer(50, 60))
+}
+
+func TestTokens(t *testing.T) {
+	const violated = checker.RuleOrder
+	first := writer(10, 20).token(7)
+	expect(t, checker.RuleUnique, "repeated", nil, first, writer(20, 30).token(7))
+	expect(t, violated, "lower", nil, first, writer(20, 30).token(6), writer(30, 40).token(8))
+	expect(t, violated, "lower, after an unread one", nil, first, writer(20, 30), writer(30, 40).token(6))
+	expect(t, ok, "lower, but ignored", &checker.Rules{IgnoreTokens: true}, first, writer(20, 30).token(6))
+
+	stalled := writer(30, 31).token(6)
+	expect(t, ok, "recorded after its deadline", nil, first, stalled.requested(0).validUntil(9))
+	expect(t, violated, "also requested after the higher one", nil, first, stalled.requested(21).validUntil(29))
+
+	high, low := permits(1, 2, 10, 20).token(2), permits(1, 2, 12, 20).token(1)
+	expect(t, ok, "concurrent permits", nil, high, low.requested(0))
+	expect(t, violated, "consecutive permits", nil, high, low)
+}
+
+func TestMaxWait(t *testing.T) {
+	const violated = checker.RuleWait
+	rules := &checker.Rules{MaxWait: ms(100)}
+	expect(t, ok, "within the bound", rules, writer(100, 200).requested(0))
+	expect(t, violated, "granted too late", rules, writer(101, 200).requested(0))
+	expect(t, violated, "gave up too late", rules, waiting(0).gaveUp(101))
+	expect(t, ok, "counted from From", &checker.Rules{MaxWait: ms(100), From: at(50)}, writer(140, 200).requested(0))
+	expect(t, violated, "still waiting", &checker.Rules{MaxWait: ms(100), Until: at(101)}, waiting(0))
+}
+
+func TestMaxIdle(t *testing.T) {
+	const violated = checker.RuleIdle
+	rules := &checker.Rules{MaxIdle: ms(20)}
+	first, late := writer(0, 10), writer(31, 40).requested(5)
+	expect(t, ok, "handed over in time", rules, first, writer(30, 40).requested(5))
+	expect(t, violated, "handed over late", rules, first, late)
+	expect(t, violated, "while others give up", rules, first, late, waiting(6).gaveUp(20), waiting(7).gaveUp(25))
+	expect(t, ok, "no waiter", rules, first, writer(100, 110))
+	expect(t, ok, "instant calls", rules, waiting(5).gaveUp(5), writer(5, 10).requested(5), writer(100, 110))
+	expect(t, ok, "before From", &checker.Rules{MaxIdle: ms(20), From: at(15)}, first, late)
+
+	untilEnd := &checker.Rules{MaxIdle: ms(20), Until: at(50)}
+	expect(t, violated, "never handed over", untilEnd, first, waiting(5))
+	expect(t, ok, "after Until", untilEnd, writer(0, 100), writer(200, 210).requested(45))
+
+	holder, small := permits(1, 2, 0, 50), permits(1, 2, 60, 70).requested(10)
+	expect(t, violated, "a permit was free", rules, holder, small)
+	expect(t, ok, "behind a larger request", rules, holder, permits(2, 2, 51, 60).requested(5), small)
+}
+
+func TestFairness(t *testing.T) {
+	const violated = checker.RuleFairness
+	bound := func(overtakes, slack int) *checker.Rules {
+		return &checker.Rules{Fairness: &checker.Fairness{MaxOvertakes: overtakes, Slack: ms(slack)}}
+	}
+	second, third := writer(10, 20).requested(1), writer(20, 30).requested(2)
+	overtaken := writer(30, 40).requested(0)
+	expect(t, ok, "served in order", bound(0, 0), writer(5, 10).requested(0), second, third)
+	expect(t, violated, "overtaken too often", bound(1, 0), overtaken, second, third)
+	expect(t, ok, "overtaken as often as allowed", bound(2, 0), overtaken, second, third)
+	expect(t, ok, "overtaken within the slack", bound(0, 5), overtaken, second, third)
+
+	exempt := bound(0, 0)
+	exempt.Fairness.AppliesTo = func(a checker.Acquisition) bool { return a.Requested.After(at(0)) }
+	expect(t, ok, "an exempt waiter", exempt, overtaken, second, third)
+
+	later := reader(10, 20).requested(1)
+	expect(t, ok, "readers that share the lock", bound(0, 0), reader(12, 20).requested(0), later)
+	expect(t, violated, "readers that do not", bound(0, 0), reader(20, 30).requested(0), later)
+}
+
+func TestRepeatedViolationsAreSummarized(t *testing.T) {
+	var history []acquisition
 	for i := range 31 {
-		claims = append(claims, held(checker.Exclusive, 10*i, 10*i+11, int64(i+1)))
+		history = append(history, writer(10*i, 10*i+11))
 	}
-	got := violations(t, checker.Check(claims, nil))
-	if len(got) != 10 || got[9].More != 20 {
-		t.Errorf("got %d violations, the last stands for %d more; want 10 and 20", len(got), got[len(got)-1].More)
+	if got := check(nil, history...); len(got) != 10 || got[9].More != 20 {
+		t.Errorf("got %v, want ten violations, of which the last stands for 20 more", got)
 	}
 }

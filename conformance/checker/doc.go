@@ -1,52 +1,33 @@
-// Package checker judges a history of lock claims: did the locks do what they
-// promise, as seen by the clients that used them?
+// Package checker verifies a history of lock acquisitions, as the clients saw them. It knows nothing about
+// Redis or redlatch, so it works for any lock whose use can be recorded.
 //
-// Record what your clients do in a [History], then ask for the verdict:
+// Record each call in a [History], and check it at the end:
 //
-//	h := checker.NewHistory()
-//
-//	a := h.Ask(checker.Request{Name: "mutex:orders", Client: "worker-1", Kind: checker.Exclusive})
+//	attempt := history.Begin(checker.Request{Name: "mutex:orders", Client: "worker-1", Kind: checker.Exclusive})
 //	lease, err := mutex.Lock(ctx)
 //	if err != nil {
-//		a.GaveUp()
+//		attempt.GaveUp()
 //		return err
 //	}
-//	a.Granted(lease)
-//	... the work ...
-//	a.Released() // just before Release
+//	attempt.Granted(lease)
+//	... // the work
+//	attempt.Released() // before Release
 //	lease.Release(ctx)
 //
-//	if err := h.Check(nil); err != nil { // each violation, with both claims
-//		log.Fatal(err)
-//	}
+//	err = history.Check(nil)
 //
-// # What a claim is
+// A client counts as holding a lock from the return of Lock until it calls Release, the lease's context ends,
+// or the lease's deadline passes, whichever comes first. That is never longer than the client was entitled to
+// the lock, so every overlap that the checker reports has really happened.
 //
-// A client claims a lock from the return of Lock to the earliest of three
-// moments: Release being called, the lease's context ending, and the last
-// deadline ([Claim.ValidUntil]) that the lease had. That is the time in which a
-// client acts on the belief that it holds the lock, and it lies within the time
-// in which the servers keep the lock for it. A claim without any of these
-// three moments lasts for ever.
+// The checker always verifies safety:
 //
-// All times are of one observer's clock. Within a process that is [time.Now],
-// whose monotonic part makes it exact. Claims gathered from several processes
-// of one machine (send [Claim] as JSON, then [History.Add]) are as exact as
-// that machine's wall clock is steady.
+//   - An exclusive holder overlaps no other holder of the same lock.
+//   - The permits that are held at one time stay within the limit, and have distinct slots.
+//   - The fencing tokens of a lock are unique, and rise in the order of the grants.
 //
-// # What is judged
+// With [Rules], it also verifies bounds on waiting, on the time that a lock stays free, and on overtaking.
 //
-//   - exclusion: two exclusive claims of one name never overlap, and an
-//     exclusive one never overlaps a shared one;
-//   - capacity: the weights of the permits held at one moment never exceed the
-//     limit, and no two of them have the same slot;
-//   - tokens: fencing tokens of one name are unique and increase in real-time
-//     order;
-//   - progress, if [Rules] gives bounds: nobody waits longer than MaxWait, and
-//     a lock is never free for longer than MaxIdle while somebody waits;
-//   - fairness, if [Rules] asks for it: callers who asked later overtake a
-//     waiter at most MaxOvertakes times.
-//
-// The checker knows nothing of Redis and of redlatch: any lock whose use can be
-// recorded can be judged.
+// All times must come from one clock. Processes on the same machine can send each [Acquisition] as JSON to
+// one process that calls [Check], provided that the wall clock is not stepped meanwhile.
 package checker

@@ -5,69 +5,61 @@ import (
 	"slices"
 )
 
-// exclusion finds overlaps of claims of which one is exclusive.
-func exclusion(claims []Claim, _ *Rules) []*Violation {
-	var found []*Violation
-	var live []int // in order of their beginning
-	for _, s := range timeline(heldSteps(claims)) {
-		if s.kind == ends {
-			live = slices.DeleteFunc(live, func(i int) bool { return i == s.i })
+// checkKinds finds a mistake in the history itself: locks and permits cannot be compared with each other.
+func checkKinds(acquisitions []Acquisition, _ *Rules) []*Violation {
+	first := acquisitions[0]
+	for _, a := range acquisitions {
+		if (a.Kind == Permit) != (first.Kind == Permit) {
+			return []*Violation{newViolation(RuleKinds, a.Granted, "a lock and a semaphore share a name", first, a)}
+		}
+	}
+	return nil
+}
+
+func checkExclusion(acquisitions []Acquisition, _ *Rules) (found []*Violation) {
+	for a, holders := range grants(acquisitions) {
+		i := slices.IndexFunc(holders, func(h Acquisition) bool { return h.Kind == Exclusive || a.Kind == Exclusive })
+		if i < 0 {
 			continue
 		}
-		c := claims[s.i]
-		for _, i := range live {
-			o := claims[i]
-			if c.Kind == Permit || o.Kind == Permit || c.Kind == Shared && o.Kind == Shared {
-				continue
-			}
-			found = append(found, violation(RuleExclusion, s.at, overlap(o, c), o, c))
-			break // one is enough: further ones overlap each other as well
+
+		detail := "two holders overlapped"
+		if end := earliest(a.End(), holders[i].End()); !end.IsZero() {
+			detail += fmt.Sprintf(" for %v", end.Sub(a.Granted))
 		}
-		live = append(live, s.i)
+		found = append(found, newViolation(RuleExclusion, a.Granted, detail, holders[i], a))
 	}
 	return found
 }
 
-// overlap says for how long two claims were held together.
-func overlap(a, b Claim) string {
-	end := a.End()
-	if e := b.End(); end.IsZero() || !e.IsZero() && e.Before(end) {
-		end = e
+func checkCapacity(acquisitions []Acquisition, _ *Rules) (found []*Violation) {
+	for a, holders := range grants(acquisitions) {
+		used := a.weight()
+		for _, h := range holders {
+			used += h.weight()
+		}
+		if a.Kind == Permit && a.Limit > 0 && used > a.Limit {
+			detail := fmt.Sprintf("%d permits were held, but the limit is %d", used, a.Limit)
+			found = append(found, newViolation(RuleCapacity, a.Granted, detail, append(slices.Clone(holders), a)...))
+		}
 	}
-	if end.IsZero() {
-		return fmt.Sprintf("%s claim while another (%s) was held, for ever", b.Kind, a.Kind)
-	}
-	return fmt.Sprintf("%s claim while another (%s) was held, for %v", b.Kind, a.Kind, end.Sub(b.Granted))
+	return found
 }
 
-// capacity finds permits beyond their limit and slots given twice.
-func capacity(claims []Claim, _ *Rules) []*Violation {
-	var over, slots []*Violation
-	var live []int
-	used := 0
-	for _, s := range timeline(heldSteps(claims)) {
-		c := claims[s.i]
-		if c.Kind != Permit {
-			continue
-		}
-		if s.kind == ends {
-			live = slices.DeleteFunc(live, func(i int) bool { return i == s.i })
-			used -= c.weight()
-			continue
-		}
-		concerned := make([]Claim, 0, len(live)+1)
-		for _, i := range live {
-			concerned = append(concerned, claims[i])
-			if o := claims[i]; c.Slot != NoSlot && o.Slot == c.Slot {
-				slots = append(slots, violation(RuleSlot, s.at, fmt.Sprintf("slot %d twice", c.Slot), o, c))
+func checkSlots(acquisitions []Acquisition, _ *Rules) (found []*Violation) {
+	// A slot belongs to a live lease, so a minimum hold time does not keep it.
+	leases := slices.Clone(acquisitions)
+	for i := range leases {
+		leases[i].MinHold = 0
+	}
+
+	for a, holders := range grants(leases) {
+		for _, h := range holders {
+			if a.Kind == Permit && a.Slot != NoSlot && h.Slot == a.Slot {
+				detail := fmt.Sprintf("two holders had slot %d", a.Slot)
+				found = append(found, newViolation(RuleSlot, a.Granted, detail, h, a))
 			}
 		}
-		live = append(live, s.i)
-		used += c.weight()
-		if c.Limit > 0 && used > c.Limit {
-			detail := fmt.Sprintf("%d permits held, the limit is %d", used, c.Limit)
-			over = append(over, violation(RuleCapacity, s.at, detail, append(concerned, c)...))
-		}
 	}
-	return append(over, slots...)
+	return found
 }

@@ -5,46 +5,39 @@ import (
 	"slices"
 )
 
-// fairness finds the waiters that were overtaken more often than MaxOvertakes.
-func fairness(claims []Claim, rules *Rules) []*Violation {
-	if rules.Fairness == nil {
+func checkFairness(acquisitions []Acquisition, rules *Rules) (found []*Violation) {
+	fairness := rules.Fairness
+	if fairness == nil {
 		return nil
 	}
-	// By time of the grant: who overtook c was granted before it and after the
-	// moment it asked, so only a stretch of this order needs to be looked at.
-	var granted []Claim
-	for _, c := range claims {
-		if !c.Granted.IsZero() && !c.Asked.IsZero() {
-			granted = append(granted, c)
-		}
-	}
-	slices.SortStableFunc(granted, func(a, b Claim) int { return a.Granted.Compare(b.Granted) })
+	served := slices.DeleteFunc(slices.Clone(acquisitions), func(a Acquisition) bool {
+		return a.Requested.IsZero() || a.Granted.IsZero()
+	})
+	sortByGrant(served)
 
-	var found []*Violation
-	for i, c := range granted {
-		if c.Asked.Before(rules.Calm) || rules.Fairness.Of != nil && !rules.Fairness.Of(c) {
+	for i, waiter := range served {
+		if waiter.Requested.Before(rules.From) || (fairness.AppliesTo != nil && !fairness.AppliesTo(waiter)) {
 			continue
 		}
-		after := c.Asked.Add(rules.Fairness.Slack)
-		n, last := 0, -1
-		for j := i - 1; j >= 0 && granted[j].Granted.After(after); j-- {
-			if granted[j].Asked.After(after) && granted[j].Granted.Before(c.Granted) && !beside(granted[j], c) {
-				n++
-				if last < 0 {
-					last = j
-				}
+
+		var overtakers []Acquisition // the last one first
+		cutoff := waiter.Requested.Add(fairness.Slack)
+		for j := i - 1; j >= 0 && served[j].Granted.After(cutoff); j-- {
+			a := served[j]
+			if a.Requested.After(cutoff) && a.Granted.Before(waiter.Granted) && !readTogether(a, waiter) {
+				overtakers = append(overtakers, a)
 			}
 		}
-		if n > rules.Fairness.MaxOvertakes {
-			found = append(found, violation(RuleFairness, granted[last].Granted,
-				fmt.Sprintf("overtaken %d times, the bound is %d", n, rules.Fairness.MaxOvertakes), c, granted[last]))
+		if n := len(overtakers); n > fairness.MaxOvertakes {
+			detail := fmt.Sprintf("the call was overtaken %d times, but the bound is %d", n, fairness.MaxOvertakes)
+			found = append(found, newViolation(RuleFairness, overtakers[0].Granted, detail, waiter, overtakers[0]))
 		}
 	}
 	return found
 }
 
-// beside tells whether a reader got the lock while another one had it: that one's coming before
-// it cost it nothing.
-func beside(had, c Claim) bool {
-	return c.Kind == Shared && had.Kind == Shared && (had.End().IsZero() || had.End().After(c.Granted))
+// readTogether reports whether both are readers, and first still held the lock when second got it.
+func readTogether(first, second Acquisition) bool {
+	end := first.End()
+	return first.Kind == Shared && second.Kind == Shared && (end.IsZero() || end.After(second.Granted))
 }

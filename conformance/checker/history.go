@@ -1,169 +1,131 @@
 package checker
 
 import (
+	"cmp"
 	"context"
+	"slices"
 	"sync"
 	"time"
 )
 
-// A History collects claims. It and its attempts are safe for concurrent use.
+// A History records the acquisitions of one process. It and its attempts are safe for concurrent use.
 type History struct {
-	now func() time.Time
-
 	mu       sync.Mutex
 	attempts []*Attempt
 }
 
-// NewHistory returns an empty history on the clock [time.Now].
-func NewHistory() *History {
-	return NewHistoryAt(time.Now)
-}
+// NewHistory returns an empty history.
+func NewHistory() *History { return &History{} }
 
-// NewHistoryAt returns an empty history on the observer's clock now. The clock
-// must agree with the ValidUntil of the leases that are recorded.
-func NewHistoryAt(now func() time.Time) *History {
-	return &History{now: now}
-}
-
-// A Request says what is asked for.
+// A Request describes a call of Lock. The fields are as in [Acquisition].
 type Request struct {
-	Name   string // as in [Claim]
-	Client string
-	Kind   Kind
-	Weight int // of a permit; 0 counts as 1
-	Limit  int // of a permit's semaphore; 0: not checked
-
-	AtLeast time.Duration // as in [Claim]
+	Name, Client  string
+	Kind          Kind
+	Weight, Limit int
+	MinHold       time.Duration
 }
 
-// A Lease is what the history reads of a lease that was granted. redlatch's
-// redlatch.Lease is one. If it also has a method Slot() int, the slot is recorded.
+// A Lease is the part of a redlatch.Lease that a history uses. If it also has a method Slot() int, the slot is
+// recorded.
 type Lease interface {
-	Context() context.Context // ends when the lease does
+	Context() context.Context
 	Token() int64
 	ValidUntil() time.Time
 }
 
-// An Attempt is one claim in the making.
+// An Attempt records the events of one [Acquisition] as they happen.
 type Attempt struct {
-	h     *History
-	claim Claim       // guarded by h.mu
-	lease Lease       // guarded by h.mu; nil before Granted and after the end
-	stop  func() bool // guarded by h.mu
+	mu           sync.Mutex
+	record       Acquisition
+	lease        Lease       // nil unless the lock is held
+	stopWatching func() bool // the lease's context
 }
 
-// Ask records that Lock is about to be called.
-func (h *History) Ask(r Request) *Attempt {
-	a := &Attempt{h: h, claim: Claim{
-		Name: r.Name, Client: r.Client, Kind: r.Kind,
-		Weight: r.Weight, Limit: r.Limit, AtLeast: r.AtLeast, Slot: NoSlot, Asked: h.now(),
+// Begin records that Lock is about to be called.
+func (h *History) Begin(r Request) *Attempt {
+	a := &Attempt{record: Acquisition{
+		Name: r.Name, Client: r.Client, Kind: r.Kind, Weight: r.Weight, Limit: r.Limit, MinHold: r.MinHold,
+		Slot: NoSlot, Requested: time.Now(),
 	}}
+
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.attempts = append(h.attempts, a)
 	return a
 }
 
-// Add records a whole claim, such as a claim from another process.
-func (h *History) Add(c Claim) {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	h.attempts = append(h.attempts, &Attempt{h: h, claim: c})
-}
-
-// GaveUp records that Lock returned without the lock.
+// GaveUp records that Lock has returned an error. It does nothing after Granted, so it can be deferred.
 func (a *Attempt) GaveUp() {
-	now := a.h.now()
-	a.h.mu.Lock()
-	defer a.h.mu.Unlock()
-	if a.claim.Granted.IsZero() && a.claim.GaveUp.IsZero() {
-		a.claim.GaveUp = now
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if a.record.waitEnd().IsZero() {
+		a.record.GaveUp = time.Now()
 	}
 }
 
-// Granted records that Lock has returned l. From now on the history watches the
-// lease's context and its deadline. Only the first call counts.
-func (a *Attempt) Granted(l Lease) {
-	now, until := a.h.now(), l.ValidUntil()
-	a.h.mu.Lock()
-	defer a.h.mu.Unlock()
-	if !a.claim.Granted.IsZero() {
+// Granted records that Lock has returned a lease. If the lease's context ends before Released is called, it is
+// recorded as lost. Only the first call has an effect.
+func (a *Attempt) Granted(lease Lease) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if !a.record.Granted.IsZero() {
 		return
 	}
-	a.claim.Granted, a.claim.ValidUntil, a.claim.Token = now, until, l.Token()
-	if s, ok := l.(interface{ Slot() int }); ok {
-		a.claim.Slot = s.Slot()
+
+	a.record.Granted, a.record.Token = time.Now(), lease.Token()
+	if permit, ok := lease.(interface{ Slot() int }); ok {
+		a.record.Slot = permit.Slot()
 	}
-	a.lease = l
-	a.stop = context.AfterFunc(l.Context(), func() { a.end(true) })
+	a.lease = lease
+	a.stopWatching = context.AfterFunc(lease.Context(), func() { a.end(&a.record.Lost) })
 }
 
-// Released records that Release is about to be called. It is of no effect on a
-// claim that has ended already.
-func (a *Attempt) Released() {
-	a.end(false)
-}
+// Released records that Release is about to be called. It does nothing if the lease has been lost.
+func (a *Attempt) Released() { a.end(&a.record.Released) }
 
-// end closes the claim at this moment. The deadline is read once more: it may
-// have moved since the grant, and a loss that is noticed late is not held
-// against the lease beyond its own deadline.
-func (a *Attempt) end(lost bool) {
-	now := a.h.now()
-	a.h.mu.Lock()
-	l, stop := a.lease, a.stop
-	a.lease, a.stop = nil, nil
-	a.h.mu.Unlock()
-	if l == nil {
+// end sets a field of the record to the current time, and reads the lease's deadline for the last time.
+func (a *Attempt) end(field *time.Time) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if a.lease == nil {
 		return
 	}
-	stop()
-	until := l.ValidUntil()
-	a.h.mu.Lock()
-	defer a.h.mu.Unlock()
-	a.claim.ValidUntil = until
-	if lost {
-		a.claim.Lost = now
-	} else {
-		a.claim.Released = now
-	}
+
+	a.stopWatching()
+	*field = time.Now()
+	a.record.ValidUntil = a.lease.ValidUntil()
+	a.lease = nil
 }
 
-// Claims returns what has been recorded so far, in the order of asking. Claims
-// still held have the deadline that their lease has now.
-func (h *History) Claims() []Claim {
+func (a *Attempt) snapshot() Acquisition {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if a.lease != nil {
+		a.record.ValidUntil = a.lease.ValidUntil()
+	}
+	return a.record
+}
+
+// Acquisitions returns what has been recorded so far, in the order of the requests. A lease that is still held
+// appears with its current deadline.
+func (h *History) Acquisitions() []Acquisition {
 	h.mu.Lock()
-	attempts := h.attempts[:len(h.attempts):len(h.attempts)]
+	attempts := slices.Clone(h.attempts)
 	h.mu.Unlock()
 
-	claims := make([]Claim, 0, len(attempts))
-	for _, a := range attempts {
-		claims = append(claims, a.current())
+	acquisitions := make([]Acquisition, len(attempts))
+	for i, a := range attempts {
+		acquisitions[i] = a.snapshot()
 	}
-	return claims
+	return acquisitions
 }
 
-func (a *Attempt) current() Claim {
-	a.h.mu.Lock()
-	c, l := a.claim, a.lease
-	a.h.mu.Unlock()
-	if l != nil {
-		c.ValidUntil = l.ValidUntil()
-	}
-	return c
-}
-
-// Check judges the claims recorded so far by rules; nil stands for the zero
-// Rules. The error joins a [*Violation] for each breach, in order of name, rule
-// and time, but at most ten of one name for the holding, for the permits with their
-// slots, for the tokens, and so on; nil means that there is none. Waits that are still going on are
-// counted up to this moment.
+// Check passes what has been recorded so far to [Check]. rules may be nil. If rules.Until is zero, the current
+// time is used.
 func (h *History) Check(rules *Rules) error {
-	r := Rules{}
-	if rules != nil {
-		r = *rules
-	}
+	r := *cmp.Or(rules, &Rules{})
 	if r.Until.IsZero() {
-		r.Until = h.now()
+		r.Until = time.Now()
 	}
-	return Check(h.Claims(), &r)
+	return Check(h.Acquisitions(), &r)
 }

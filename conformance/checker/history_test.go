@@ -2,7 +2,6 @@ package checker_test
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"sync"
 	"testing"
@@ -12,7 +11,7 @@ import (
 	"github.com/redlatch/redlatch/conformance/checker"
 )
 
-// lease is a lease as far as a history reads it.
+// lease is a fake checker.Lease.
 type lease struct {
 	ctx   context.Context
 	end   context.CancelFunc
@@ -44,15 +43,15 @@ func (l *lease) extend(valid time.Duration) {
 	l.until = time.Now().Add(valid)
 }
 
-func TestHistoryRecords(t *testing.T) {
+func TestHistoryRecordsEachOutcome(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		start := time.Now()
 		h := checker.NewHistory()
-		ask := func() *checker.Attempt {
-			return h.Ask(checker.Request{Name: "a", Client: "c", Kind: checker.Exclusive})
+		begin := func() *checker.Attempt {
+			return h.Begin(checker.Request{Name: "a", Client: "c", Kind: checker.Exclusive})
 		}
 
-		released, lost, refused, open := ask(), ask(), ask(), ask()
+		released, lost, refused, open := begin(), begin(), begin(), begin()
 		time.Sleep(time.Second)
 		l := newLease(t, 1, time.Minute)
 		released.Granted(l)
@@ -75,16 +74,17 @@ func TestHistoryRecords(t *testing.T) {
 		open.Granted(l4)
 		l4.extend(time.Hour)
 
-		want := []checker.Claim{
-			{Token: 1, Asked: start, Granted: start.Add(time.Second), Released: start.Add(2 * time.Second), ValidUntil: start.Add(62 * time.Second), Slot: 3},
-			{Token: 2, Asked: start, Granted: start.Add(2 * time.Second), Lost: start.Add(3 * time.Second), ValidUntil: start.Add(62 * time.Second), Slot: 3},
-			{Asked: start, GaveUp: start.Add(4 * time.Second), Slot: checker.NoSlot},
-			{Token: 4, Asked: start, Granted: start.Add(4 * time.Second), ValidUntil: start.Add(4*time.Second + time.Hour), Slot: 3},
+		after := func(seconds time.Duration) time.Time { return start.Add(seconds * time.Second) }
+		want := []checker.Acquisition{
+			{Token: 1, Requested: start, Granted: after(1), Released: after(2), ValidUntil: after(62), Slot: 3},
+			{Token: 2, Requested: start, Granted: after(2), Lost: after(3), ValidUntil: after(62), Slot: 3},
+			{Requested: start, GaveUp: after(4), Slot: checker.NoSlot},
+			{Token: 4, Requested: start, Granted: after(4), ValidUntil: after(4).Add(time.Hour), Slot: 3},
 		}
-		for i, c := range h.Claims() {
+		for i, c := range h.Acquisitions() {
 			want[i].Name, want[i].Client, want[i].Kind = "a", "c", checker.Exclusive
-			if c.String() != want[i].String() {
-				t.Errorf("claim %d: got\n%v, want\n%v", i, c, want[i])
+			if c != want[i] {
+				t.Errorf("acquisition %d: got\n%v, want\n%v", i, c, want[i])
 			}
 		}
 		if err := h.Check(nil); err != nil {
@@ -96,26 +96,26 @@ func TestHistoryRecords(t *testing.T) {
 func TestLossNoticedLateEndsAtDeadline(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := checker.NewHistory()
-		a := h.Ask(checker.Request{Name: "a", Kind: checker.Exclusive})
+		a := h.Begin(checker.Request{Name: "a", Kind: checker.Exclusive})
 		l := newLease(t, 1, time.Second)
 		a.Granted(l)
 		until := l.ValidUntil()
 		time.Sleep(3 * time.Second)
 		l.end()
 		synctest.Wait()
-		if got := h.Claims()[0].End(); !got.Equal(until) {
+		if got := h.Acquisitions()[0].End(); !got.Equal(until) {
 			t.Errorf("got end %v, want the deadline %v", got, until)
 		}
 	})
 }
 
-func TestPendingWaitIsJudged(t *testing.T) {
+func TestHistoryChecksCallsThatAreStillWaiting(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := checker.NewHistory()
-		h.Ask(checker.Request{Name: "a", Kind: checker.Exclusive})
+		h.Begin(checker.Request{Name: "a", Kind: checker.Exclusive})
 		time.Sleep(2 * time.Second)
 		if err := h.Check(&checker.Rules{MaxWait: time.Second}); err == nil {
-			t.Error("got a clean history, want the wait that goes on")
+			t.Error("got a clean history, want a violation for the call that is still waiting")
 		}
 		if err := h.Check(&checker.Rules{MaxWait: 3 * time.Second}); err != nil {
 			t.Errorf("got %v, want a clean history", err)
@@ -123,29 +123,7 @@ func TestPendingWaitIsJudged(t *testing.T) {
 	})
 }
 
-func TestClaimsTravelAsJSON(t *testing.T) {
-	first, second := held(checker.Exclusive, 0, 10, 41), held(checker.Exclusive, 9, 20, 42)
-	h := checker.NewHistoryAt(func() time.Time { return at(100) })
-	for _, c := range []checker.Claim{first, second} {
-		text, err := json.Marshal(c)
-		if err != nil {
-			t.Fatal(err)
-		}
-		var back checker.Claim
-		if err := json.Unmarshal(text, &back); err != nil {
-			t.Fatal(err)
-		}
-		if back.String() != c.String() {
-			t.Errorf("got %v, want %v", back, c)
-		}
-		h.Add(back)
-	}
-	if got := violations(t, h.Check(nil)); len(got) != 1 || got[0].Rule != checker.RuleExclusion {
-		t.Errorf("got %v, want the overlap", got)
-	}
-}
-
-func TestConcurrentRecording(t *testing.T) {
+func TestHistoryIsSafeForConcurrentUse(t *testing.T) {
 	h := checker.NewHistory()
 	var mu sync.Mutex
 	var wg sync.WaitGroup
@@ -153,7 +131,7 @@ func TestConcurrentRecording(t *testing.T) {
 	for i := range 8 {
 		wg.Go(func() {
 			for range 100 {
-				a := h.Ask(checker.Request{Name: "a", Client: fmt.Sprint(i), Kind: checker.Exclusive})
+				a := h.Begin(checker.Request{Name: "a", Client: fmt.Sprint(i), Kind: checker.Exclusive})
 				mu.Lock()
 				token++
 				l := newLease(t, token, time.Minute)
@@ -165,8 +143,8 @@ func TestConcurrentRecording(t *testing.T) {
 		})
 	}
 	wg.Wait()
-	if n := len(h.Claims()); n != 800 {
-		t.Errorf("got %d claims, want 800", n)
+	if n := len(h.Acquisitions()); n != 800 {
+		t.Errorf("got %d acquisitions, want 800", n)
 	}
 	if err := h.Check(nil); err != nil {
 		t.Errorf("got %v, want a clean history", err)

@@ -2,117 +2,90 @@ package checker
 
 import (
 	"fmt"
+	"slices"
 	"time"
 )
 
-// waits finds the claims that waited for longer than MaxWait.
-func waits(claims []Claim, rules *Rules) []*Violation {
+func checkWaits(acquisitions []Acquisition, rules *Rules) (found []*Violation) {
 	if rules.MaxWait <= 0 {
 		return nil
 	}
-	var found []*Violation
-	for _, c := range claims {
-		if c.Asked.IsZero() {
-			continue
-		}
-		from, to := later(c.Asked, rules.Calm), waitEnd(c)
-		if to.IsZero() {
-			to = rules.Until
-		}
-		if waited := to.Sub(from); !to.IsZero() && waited > rules.MaxWait {
-			found = append(found, violation(RuleWait, from.Add(rules.MaxWait),
-				fmt.Sprintf("waited %v, the bound is %v", waited, rules.MaxWait), c))
+	for _, a := range acquisitions {
+		start, end := latest(a.Requested, rules.From), earliest(a.waitEnd(), rules.Until)
+		if waited := end.Sub(start); !a.Requested.IsZero() && !end.IsZero() && waited > rules.MaxWait {
+			detail := fmt.Sprintf("the call waited for %v, but the bound is %v", waited, rules.MaxWait)
+			found = append(found, newViolation(RuleWait, start.Add(rules.MaxWait), detail, a))
 		}
 	}
 	return found
 }
 
-// idle finds the times in which a waiter could have been served for longer than
-// MaxIdle and was not.
-func idle(claims []Claim, rules *Rules) []*Violation {
+func checkIdleTime(acquisitions []Acquisition, rules *Rules) (found []*Violation) {
 	if rules.MaxIdle <= 0 {
 		return nil
 	}
-	steps := heldSteps(claims)
-	for i, c := range claims {
-		end := waitEnd(c)
-		if c.Asked.IsZero() || end.Equal(c.Asked) {
-			continue
-		}
-		steps = append(steps, step{c.Asked, asks, i})
-		if !end.IsZero() {
-			steps = append(steps, step{end, stops, i})
-		}
-	}
+	events := append(holdEvents(acquisitions), waitEvents(acquisitions)...)
 	if !rules.Until.IsZero() {
-		steps = append(steps, step{rules.Until, deadline, -1})
+		events = append(events, event{at: rules.Until, kind: historyEnds})
 	}
 
-	var found []*Violation
-	var since time.Time // since when somebody could be served; zero: nobody can
-	holders, used := 0, 0
-	waiting := map[int]bool{}
-walk:
-	for _, s := range timeline(steps) {
-		if free := s.at.Sub(since); !since.IsZero() && free > rules.MaxIdle && s.kind != asks {
-			found = append(found, violation(RuleIdle, since.Add(rules.MaxIdle),
-				fmt.Sprintf("free for %v while somebody waited, the bound is %v", free, rules.MaxIdle),
-				firstWaiter(claims, waiting)))
-			since = s.at
+	var (
+		used      int           // the total weight of the holders
+		waiters   []Acquisition // in the order of their requests
+		idleSince time.Time     // zero while the lock is not idle
+	)
+	for _, e := range sortEvents(events) {
+		if idle := e.at.Sub(idleSince); !idleSince.IsZero() && idle > rules.MaxIdle && e.kind != waitBegins {
+			detail := fmt.Sprintf("the lock was free for %v while a call waited; the bound is %v", idle, rules.MaxIdle)
+			found = append(found, newViolation(RuleIdle, idleSince.Add(rules.MaxIdle), detail, waiters[0]))
+			idleSince = e.at
 		}
-		if s.kind == deadline {
-			break walk // a lease's end may be known that is yet to come
+
+		a := acquisitions[e.index]
+		switch e.kind {
+		case historyEnds:
+			return found
+		case holdBegins:
+			used += a.weight()
+		case holdEnds:
+			used -= a.weight()
+		case waitBegins:
+			waiters = append(waiters, a)
+		case waitEnds:
+			i := slices.Index(waiters, a)
+			waiters = slices.Delete(waiters, i, i+1)
 		}
-		switch s.kind {
-		case begins:
-			holders++
-			used += claims[s.i].weight()
-		case ends:
-			holders--
-			used -= claims[s.i].weight()
-		case asks:
-			waiting[s.i] = true
-		case stops:
-			delete(waiting, s.i)
-		}
-		switch {
-		case !servable(claims, waiting, holders, used):
-			since = time.Time{}
-		case since.IsZero(), s.kind == stops && !claims[s.i].Granted.IsZero():
-			since = later(s.at, rules.Calm)
-		case s.kind == stops:
-			// Somebody gave up: the others were owed the lock from when they asked.
-			since = later(since, firstWaiter(claims, waiting).Asked)
+
+		switch served := e.kind == waitEnds && !a.Granted.IsZero(); {
+		case len(waiters) == 0 || !hasRoomForAny(waiters, used):
+			idleSince = time.Time{}
+		case idleSince.IsZero() || served:
+			idleSince = latest(e.at, rules.From)
+		default: // the time before the oldest remaining waiter came does not count
+			idleSince = latest(idleSince, waiters[0].Requested)
 		}
 	}
 	return found
 }
 
-// servable tells whether one of those waiting could be let in.
-func servable(claims []Claim, waiting map[int]bool, holders, used int) bool {
-	for i := range waiting {
-		c := claims[i]
-		if holders == 0 || c.Kind == Permit && c.Limit > 0 && used+c.weight() <= c.Limit {
-			return true
+// waitEvents returns the beginning and end of each wait, unsorted.
+func waitEvents(acquisitions []Acquisition) (events []event) {
+	for i, a := range acquisitions {
+		end := a.waitEnd()
+		if a.Requested.IsZero() || (!end.IsZero() && !end.After(a.Requested)) {
+			continue
+		}
+		events = append(events, event{a.Requested, waitBegins, i})
+		if !end.IsZero() {
+			events = append(events, event{end, waitEnds, i})
 		}
 	}
-	return false
+	return events
 }
 
-// firstWaiter picks the waiter that asked first.
-func firstWaiter(claims []Claim, waiting map[int]bool) Claim {
-	first := -1
-	for i := range waiting {
-		if first < 0 || claims[i].Asked.Before(claims[first].Asked) || claims[i].Asked.Equal(claims[first].Asked) && i < first {
-			first = i
-		}
-	}
-	return claims[first]
-}
-
-func later(a, b time.Time) time.Time {
-	if b.After(a) {
-		return b
-	}
-	return a
+// hasRoomForAny reports whether the lock could be granted, no matter which of the waiters is next. A fair
+// semaphore keeps small requests waiting behind a large one.
+func hasRoomForAny(waiters []Acquisition, used int) bool {
+	doesNotFit := func(a Acquisition) bool { return a.Kind != Permit || used+a.weight() > a.Limit }
+	return used == 0 || !slices.ContainsFunc(waiters, doesNotFit)
 }

@@ -1,62 +1,67 @@
 package checker
 
 import (
+	"cmp"
+	"iter"
 	"slices"
 	"time"
 )
 
-// A step is one moment at which the state of a name changes.
-type step struct {
-	at   time.Time
-	kind stepKind
-	i    int // index of the claim
+// An event is a change in the state of one acquisition.
+type event struct {
+	at    time.Time
+	kind  eventKind
+	index int // of the acquisition
 }
 
-type stepKind int
+type eventKind int
 
-// At one moment, what ends comes before what begins: claims are half-open, so a
-// claim that begins when another ends does not overlap it.
+// Simultaneous events happen in this order. A holder that begins just as another ends does not overlap it.
 const (
-	ends     stepKind = iota // a claim ends
-	stops                    // a wait ends
-	begins                   // a claim begins
-	asks                     // a wait begins
-	deadline                 // the history ends
+	holdEnds eventKind = iota
+	waitEnds
+	holdBegins
+	waitBegins
+	historyEnds
 )
 
-// timeline sorts steps by time, then by kind, then by claim.
-func timeline(steps []step) []step {
-	slices.SortFunc(steps, func(a, b step) int {
-		if c := a.at.Compare(b.at); c != 0 {
-			return c
-		}
-		if a.kind != b.kind {
-			return int(a.kind - b.kind)
-		}
-		return a.i - b.i
+func sortEvents(events []event) []event {
+	slices.SortFunc(events, func(a, b event) int {
+		return cmp.Or(a.at.Compare(b.at), cmp.Compare(a.kind, b.kind), cmp.Compare(a.index, b.index))
 	})
-	return steps
+	return events
 }
 
-// heldSteps are the beginnings and ends of the claims that were held.
-func heldSteps(claims []Claim) []step {
-	var steps []step
-	for i, c := range claims {
-		if !c.held() {
+// holdEvents returns the beginning and end of each hold, unsorted.
+func holdEvents(acquisitions []Acquisition) (events []event) {
+	for i, a := range acquisitions {
+		if !a.wasHeld() {
 			continue
 		}
-		steps = append(steps, step{c.Granted, begins, i})
-		if end := c.End(); !end.IsZero() {
-			steps = append(steps, step{end, ends, i})
+		events = append(events, event{a.Granted, holdBegins, i})
+		if end := a.End(); !end.IsZero() {
+			events = append(events, event{end, holdEnds, i})
 		}
 	}
-	return steps
+	return events
 }
 
-// waitEnd is when the wait of c was over, zero if it is still going on.
-func waitEnd(c Claim) time.Time {
-	if !c.Granted.IsZero() {
-		return c.Granted
+// grants yields each holder in the order of the grants, together with those that held the lock at that time.
+// The slice is valid only during the iteration.
+func grants(acquisitions []Acquisition) iter.Seq2[Acquisition, []Acquisition] {
+	return func(yield func(Acquisition, []Acquisition) bool) {
+		var holders []Acquisition
+		for _, e := range sortEvents(holdEvents(acquisitions)) {
+			a := acquisitions[e.index]
+			if e.kind == holdEnds {
+				i := slices.Index(holders, a)
+				holders = slices.Delete(holders, i, i+1)
+				continue
+			}
+			if !yield(a, holders) {
+				return
+			}
+			holders = append(holders, a)
+		}
 	}
-	return c.GaveUp
 }

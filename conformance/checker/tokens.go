@@ -1,69 +1,75 @@
 package checker
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
+	"sort"
+	"time"
 )
 
-// tokens finds fencing tokens that came twice or out of order.
-//
-// Exclusive claims follow each other, so their tokens must rise from grant to
-// grant. Permits are granted side by side, and which of two concurrent calls
-// was served first cannot be seen from outside; there a token must exceed those
-// granted before its holder asked. So it is with a grant that was recorded after
-// its validity had ended: its process stood still between Lock and the record.
-func tokens(claims []Claim, rules *Rules) []*Violation {
-	if rules.Forgotten {
-		return nil
-	}
-	var twice, order []*Violation
-	first := map[int64]int{}
-	var steps []step
-	for i, c := range claims {
-		if c.Granted.IsZero() || c.Token == 0 {
-			continue
-		}
-		if j, ok := first[c.Token]; ok {
-			twice = append(twice, violation(RuleUnique, c.Granted, fmt.Sprintf("token %d twice", c.Token), claims[j], c))
-		} else {
-			first[c.Token] = i
-		}
-		steps = append(steps, step{c.Granted, begins, i})
-		if untimed(c) && !c.Asked.IsZero() {
-			steps = append(steps, step{c.Asked, asks, i})
+// withTokens returns the acquisitions whose tokens are to be checked, in the order of their grants.
+func withTokens(acquisitions []Acquisition, rules *Rules) (fenced []Acquisition) {
+	for _, a := range acquisitions {
+		if !rules.IgnoreTokens && !a.Granted.IsZero() && a.Token != 0 {
+			fenced = append(fenced, a)
 		}
 	}
-
-	highest := -1          // index of the highest token granted so far
-	floor := map[int]int{} // by untimed claim: the value of highest when it asked
-	judge := func(i, than int) {
-		if than >= 0 && claims[i].Token < claims[than].Token {
-			order = append(order, violation(RuleOrder, claims[i].Granted,
-				fmt.Sprintf("token %d after %d", claims[i].Token, claims[than].Token), claims[than], claims[i]))
-		}
-	}
-	for _, s := range timeline(steps) {
-		c := claims[s.i]
-		switch {
-		case s.kind == asks:
-			floor[s.i] = highest
-			continue
-		case !untimed(c):
-			judge(s.i, highest)
-		default:
-			if than, ok := floor[s.i]; ok {
-				judge(s.i, than)
-			}
-		}
-		if highest < 0 || c.Token > claims[highest].Token {
-			highest = s.i
-		}
-	}
-	slices.SortStableFunc(twice, func(a, b *Violation) int { return a.At.Compare(b.At) })
-	return append(twice, order...)
+	sortByGrant(fenced)
+	return fenced
 }
 
-// untimed tells whether the time of a grant says nothing about its order among others.
-func untimed(c Claim) bool {
-	return c.Kind == Permit || !c.ValidUntil.IsZero() && c.ValidUntil.Before(c.Granted)
+// sortByGrant puts simultaneous grants, which happen in virtual time, in the order of their tokens.
+func sortByGrant(acquisitions []Acquisition) {
+	slices.SortStableFunc(acquisitions, func(a, b Acquisition) int {
+		return cmp.Or(a.Granted.Compare(b.Granted), cmp.Compare(a.Token, b.Token))
+	})
+}
+
+func checkTokensAreUnique(acquisitions []Acquisition, rules *Rules) (found []*Violation) {
+	byToken := map[int64]Acquisition{}
+	for _, a := range withTokens(acquisitions, rules) {
+		if first, seen := byToken[a.Token]; seen {
+			detail := fmt.Sprintf("token %d was issued twice", a.Token)
+			found = append(found, newViolation(RuleUnique, a.Granted, detail, first, a))
+		}
+		byToken[a.Token] = a
+	}
+	return found
+}
+
+func checkTokenOrder(acquisitions []Acquisition, rules *Rules) (found []*Violation) {
+	fenced := withTokens(acquisitions, rules)
+	highest := make([]int, len(fenced)) // highest[i] is the index of the highest token in fenced[:i+1]
+
+	for i, a := range fenced {
+		highest[i] = i
+		if i > 0 && fenced[highest[i-1]].Token > a.Token {
+			highest[i] = highest[i-1]
+		}
+
+		cutoff := grantedNoEarlierThan(a)
+		earlier := sort.Search(i, func(j int) bool { return fenced[j].Granted.After(cutoff) })
+		if earlier == 0 {
+			continue
+		}
+		if previous := fenced[highest[earlier-1]]; previous.Token > a.Token {
+			detail := fmt.Sprintf("token %d came after token %d", a.Token, previous.Token)
+			found = append(found, newViolation(RuleOrder, a.Granted, detail, previous, a))
+		}
+	}
+	return found
+}
+
+// grantedNoEarlierThan returns a time such that every grant up to then has to have a lower token than a.
+//
+// Exclusive holders follow each other, so that is normally the time of the grant. But permits are granted
+// concurrently, and a process may stall until its lease has expired before it records the grant. In these
+// cases, all that is known is that the grant came after the request.
+func grantedNoEarlierThan(a Acquisition) time.Time {
+	recordedLate := !a.ValidUntil.IsZero() && a.ValidUntil.Before(a.Granted)
+	if a.Kind == Permit || recordedLate {
+		return a.Requested
+	}
+	return a.Granted
 }

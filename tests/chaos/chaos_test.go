@@ -3,183 +3,131 @@
 package chaos_test
 
 import (
-	"errors"
+	"cmp"
+	"flag"
 	"fmt"
+	"maps"
+	"math/rand/v2"
 	"os"
 	"slices"
-	"strings"
 	"testing"
 	"time"
 
+	"github.com/redis/go-redis/v9/logging"
+
 	"github.com/redlatch/redlatch/conformance/checker"
 	"github.com/redlatch/redlatch/conformance/redistest"
-	"github.com/redlatch/redlatch/tests/chaos"
 	"github.com/redlatch/redlatch/tests/leaks"
+	"github.com/redlatch/redlatch/tests/workload"
+)
+
+var (
+	faultyTime = flag.Duration("for", 15*time.Second, "how long to cause faults in each deployment")
+	firstSeed  = flag.Uint64("seed", 0, "the seed of the first round (default random)")
+)
+
+const (
+	// maxRoundTime limits the faulty period of a round, and with it the size of its history.
+	maxRoundTime = 5 * time.Minute
+
+	// timeForCoverage is how long it takes to cause every fault and every outcome.
+	timeForCoverage = 30 * time.Minute
 )
 
 func TestMain(m *testing.M) {
-	chaos.WorkIfAsked()
-	os.Exit(leaks.Check(redistest.Main(m)))
-}
-
-// lasting returns the duration in the environment variable, else def.
-func lasting(t *testing.T, variable string, def time.Duration) time.Duration {
-	t.Helper()
-	text := os.Getenv(variable)
-	if text == "" {
-		return def
+	logging.Disable() // go-redis would log every failure to connect
+	encodedTask, isWorker := os.LookupEnv(taskVariable)
+	if !isWorker {
+		os.Exit(leaks.Check(m.Run()))
 	}
-	d, err := time.ParseDuration(text)
-	if err != nil || d <= 0 {
-		t.Fatalf("%s=%s: want a duration such as 60s", variable, text)
+
+	if err := runWorker(encodedTask); err != nil {
+		fmt.Fprintln(os.Stderr, err)
+		os.Exit(1)
 	}
-	return d
+	os.Exit(leaks.Check(0))
 }
 
-// needServers skips the test where there are no servers that can be broken.
-func needServers(t *testing.T) {
-	t.Helper()
-	servers := redistest.Start(t, 1, nil)
-	redistest.NeedReal(t, servers)
-	redistest.NeedFaults(t, servers)
-}
-
-func run(t *testing.T, cfg chaos.Config) *chaos.Report {
-	t.Helper()
-	needServers(t)
-	cfg.Log = t.Logf
-	report, err := chaos.Run(t.Context(), cfg)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Log(report)
-	return report
-}
-
-// judged runs cfg until the progress of a round was judged, up to three times: a machine
-// may be too busy for that once.
-func judged(t *testing.T, cfg chaos.Config) *chaos.Report {
-	t.Helper()
-	for range 3 {
-		report := run(t, cfg)
-		for _, v := range report.Violations {
-			t.Error(v)
-		}
-		if report.Unjudged < report.Rounds {
-			return report
-		}
-	}
-	t.Fatal("the progress of no round was judged: a PING took too long in the calm of each of three runs")
-	return nil
-}
-
-func total[K comparable](m map[K]int) (n int) {
-	for _, v := range m {
-		n += v
-	}
-	return n
-}
-
-// TestChaos breaks everything that may break for a while: REDLATCH_CHAOS_FOR, by
-// default 12 s, half of it on 3 nodes and half on 5.
 func TestChaos(t *testing.T) {
-	d := lasting(t, "REDLATCH_CHAOS_FOR", 12*time.Second)
-	report := judged(t, chaos.Config{For: d})
-	inContainers := func(server string) bool { return strings.HasSuffix(server, "(containers)") }
-	if os.Getenv("REDLATCH_IMAGE") == "" && slices.ContainsFunc(report.Servers, inContainers) && len(report.Servers) < 3 {
-		t.Errorf("got servers of the kinds %v, want Redis 7.0, Redis 8.0 and Valkey 8.1", report.Servers)
-	}
-	for what, got := range map[string]int{
-		"grants": total(report.Grants), "exclusive": report.Grants[checker.Exclusive],
-		"shared": report.Grants[checker.Shared], "permits": report.Grants[checker.Permit],
-		"guarded writes": report.Written,
-	} {
-		if got < 50 {
-			t.Errorf("got %d %s, want at least 50", got, what)
-		}
-	}
-	kinds := []string{"server", "link", "worker", "repl"}
-	if d >= time.Minute { // less may be too little for one of each
-		kinds = append(kinds, "link cut", "reply dropped")
-	}
-	for _, lack := range report.Missing(d) {
-		t.Error("got " + lack)
-	}
-	for _, kind := range kinds {
-		if !slices.ContainsFunc(keys(report.Faults), func(name string) bool { return strings.HasPrefix(name, kind) && report.Faults[name] > 0 }) {
-			t.Errorf("got no fault of the kind %q in %v", kind, report.Faults)
-		}
-	}
+	t.Parallel()
+	t.Run("sentinel", func(t *testing.T) { testDeployment(t, sentinel) })
+	t.Run("cluster", func(t *testing.T) { testDeployment(t, cluster) })
+	t.Run("three-nodes", func(t *testing.T) { testDeployment(t, independentServers(3)) })
+	t.Run("one-node", func(t *testing.T) { testDeployment(t, independentServers(1)) })
 }
 
-// TestMixedFleet lets processes on the three clients contend for the same names on 3
-// nodes, while one of them is killed and restarted every few seconds, for
-// REDLATCH_FLEET_FOR, by default 12 s.
-func TestMixedFleet(t *testing.T) {
-	d := lasting(t, "REDLATCH_FLEET_FOR", 12*time.Second)
-	adapters := []string{chaos.GoRedis, chaos.Redigo, chaos.Rueidis}
-	report := judged(t, chaos.Config{
-		For: d, Round: d, Nodes: []int{3}, Images: []redistest.Image{""},
-		Adapters: adapters, KillWorkers: 2 * time.Second,
+// A server that restarts without its data would grant locks that others still hold, if it were not for the guard.
+func TestRestartGuardSurvivesDataLoss(t *testing.T) {
+	testDeployment(t, func(t *testing.T, round int) *deployment {
+		d := independentServers(3)(t, round)
+		d.settings.RestartGuard = 7 * time.Second
+		time.Sleep(d.settings.RestartGuard) // the guard also applies to servers that have just started
+
+		restarts := schedule{meanPause: d.settings.RestartGuard / 2}
+		for _, s := range d.servers {
+			restart := onAll([]*server{s}, (*redistest.Server).RestartEmpty)
+			restarts.faults = append(restarts.faults, fault{name: "server restarted empty", begin: restart})
+		}
+		d.schedules = []schedule{restarts}
+		return d
 	})
-	for _, adapter := range adapters {
-		if got := report.By[adapter]; got < 50 {
-			t.Errorf("got %d grants through %s, want at least 50", got, adapter)
-		}
-	}
-	if got, want := total(report.Faults), int(d/(6*time.Second)); got < want {
-		t.Errorf("got %d restarts of workers within %v, want at least %d", got, d, want)
-	}
 }
 
-// TestRestartGuard kills servers that have no persistence, one at a time. Without the
-// guard, a server that comes back empty would grant to others what it has granted before.
-func TestRestartGuard(t *testing.T) {
+// The checks have to notice when a server forgets its locks and there is no guard.
+func TestDataLossIsDetected(t *testing.T) {
 	t.Parallel()
-	report := judged(t, chaos.Config{For: 24 * time.Second, Nodes: []int{3}, Guard: 7 * time.Second})
-	if got := total(report.Faults); got == 0 {
-		t.Error("got no server killed, want at least one")
-	}
-	if got := total(report.Grants); got < 50 {
-		t.Errorf("got %d grants, want at least 50", got)
-	}
-}
+	d := independentServers(1)(t, 0)
+	d.schedules = []schedule{{100 * time.Millisecond, []fault{{name: "flush", begin: d.servers[0].send("FLUSHALL")}}}}
 
-// TestLostDataIsSeen shows that the judge sees what locks do whose servers forget.
-func TestLostDataIsSeen(t *testing.T) {
-	t.Parallel()
-	var seen []string
-	for range 3 { // a machine that is slow may do too little in one
-		report := run(t, chaos.Config{For: 5 * time.Second, Nodes: []int{3}, Forget: true})
-		rules := map[string]bool{}
-		for _, v := range report.Violations {
-			note(rules, v)
+	r := newRound(t, d, 1, newResult())
+	isOverlap := func(v workload.Violation) bool { return v.Rule == checker.RuleExclusion }
+	for deadline := time.Now().Add(2 * time.Minute); time.Now().Before(deadline); {
+		if err := r.injectFaults(2 * expiry); err != nil {
+			t.Fatal(err)
 		}
-		if rules[checker.RuleExclusion] {
+		if violations, _ := r.ledger.Check(checker.Rules{}, nil); slices.ContainsFunc(violations, isOverlap) {
 			return
 		}
-		seen = append(seen, fmt.Sprintf("%v of %d emptyings", keys(rules), total(report.Faults)))
 	}
-	t.Errorf("got violations %v, want one of %s in one of them", seen, checker.RuleExclusion)
+	t.Errorf("no two holders were found to overlap after these faults:\n%v", r.total.faults)
 }
 
-// note collects the rules of the violations within err.
-func note(rules map[string]bool, err error) {
-	var v *checker.Violation
-	if many, ok := err.(interface{ Unwrap() []error }); ok {
-		for _, e := range many.Unwrap() {
-			note(rules, e)
-		}
-	} else if errors.As(err, &v) {
-		rules[v.Rule] = true
+func testDeployment(t *testing.T, deploy deployFunc) {
+	t.Parallel()
+	seed, total := cmp.Or(*firstSeed, uint64(rand.Uint32())), newResult()
+	rounds := int((*faultyTime + maxRoundTime - 1) / maxRoundTime)
+
+	for i := range rounds {
+		roundSeed := seed + uint64(i)
+		t.Run(fmt.Sprint("seed=", roundSeed), func(t *testing.T) {
+			r := newRound(t, deploy(t, int(roundSeed)), roundSeed, total)
+			r.run(*faultyTime / time.Duration(rounds))
+		})
 	}
+	if total.rounds == 0 {
+		return // the servers are not available
+	}
+
+	fmt.Printf("%s: %d violations in %v of faults; %d rounds from seed %d, %d incomplete, %d with a stalled machine\n"+
+		"%v\n faults:\n%v\n",
+		t.Name(), total.violations, *faultyTime, total.rounds, seed, total.incomplete, total.stalled,
+		total.outcomes, total.faults)
+	checkCoverage(t, total)
 }
 
-func keys[V any](m map[string]V) []string {
-	var names []string
-	for name := range m {
-		names = append(names, name)
+// checkCoverage fails a test that has not done what it is meant to.
+func checkCoverage(t *testing.T, total *result) {
+	if total.incomplete > total.rounds/4 {
+		t.Errorf("%d of %d rounds were incomplete", total.incomplete, total.rounds)
 	}
-	slices.Sort(names)
-	return names
+
+	faults := slices.Sorted(maps.Keys(total.faults))
+	missingFaults := total.faults.Missing(faults)
+	if len(missingFaults) == len(faults) || total.outcomes[workload.CountGrants] == 0 {
+		t.Error("no fault was caused, or no lock was granted")
+	}
+	missing := append(missingFaults, total.outcomes.Missing(workload.Outcomes)...)
+	if len(missing) > 0 && *faultyTime >= timeForCoverage {
+		t.Errorf("these never happened: %q", missing)
+	}
 }

@@ -1,5 +1,4 @@
-// Package leaks ends the run of a test package with a look at the goroutines that are
-// left.
+// Package leaks fails a test binary that leaves goroutines behind.
 package leaks
 
 import (
@@ -10,30 +9,32 @@ import (
 	"go.uber.org/goleak"
 )
 
-// Check returns code, the exit code of the tests; if that is 0 and a goroutine is left
-// after a while, it says which and returns 1. The container engine's client keeps idle
-// connections, which end by themselves and are not counted.
+// timeout is how long goroutines have to exit. A go-redis client that could not connect checks only once a second
+// whether it has been closed.
+const timeout = 5 * time.Second
+
+// Check takes the exit code of the tests and returns the one for the process. If the tests have passed but
+// goroutines are still running, it prints their stacks and returns 1.
+//
+//	func TestMain(m *testing.M) { os.Exit(leaks.Check(m.Run())) }
 func Check(code int) int {
 	if code != 0 {
 		return code
 	}
-	err := Find(
+
+	// The client of the container engine keeps idle HTTP connections, which end by themselves.
+	ignored := []goleak.Option{
 		goleak.IgnoreAnyFunction("net/http.(*persistConn).readLoop"),
 		goleak.IgnoreAnyFunction("net/http.(*persistConn).writeLoop"),
-	)
+	}
+
+	err := goleak.Find(ignored...)
+	for deadline := time.Now().Add(timeout); err != nil && time.Now().Before(deadline); {
+		err = goleak.Find(ignored...)
+	}
 	if err != nil {
 		fmt.Fprintln(os.Stderr, err)
 		return 1
 	}
 	return 0
-}
-
-// Find is goleak's, but more patient: a go-redis client that could not connect looks only
-// once a second whether it has been closed.
-func Find(options ...goleak.Option) error {
-	err := goleak.Find(options...)
-	for end := time.Now().Add(5 * time.Second); err != nil && time.Now().Before(end); {
-		err = goleak.Find(options...)
-	}
-	return err
 }

@@ -78,7 +78,7 @@ func (l *load) addWorkers(t *testing.T, p *redlatch.Provider, clientName, prefix
 func (l *load) work(ctx context.Context, w *worker) {
 	const holdTime = 10 * time.Millisecond
 	for ctx.Err() == nil {
-		attempt := l.history.Ask(w.request)
+		attempt := l.history.Begin(w.request)
 		lease, err := w.lock.Lock(ctx)
 		if err == nil {
 			attempt.Granted(lease)

@@ -5,50 +5,42 @@ import (
 	"time"
 )
 
-// A Clock is the wall clock of one machine, derived from the bubble's time. It
-// is safe for concurrent use.
+// A Clock is the wall clock of one machine. It is derived from the virtual time, and safe for concurrent use.
 type Clock struct {
-	mu     sync.Mutex
-	anchor time.Time // the bubble's time at which the clock showed shown
-	shown  time.Time
-	rate   float64 // seconds shown per second; 0 stands still
+	mu      sync.Mutex
+	reading time.Time // what the clock showed at readAt
+	readAt  time.Time
+	rate    float64
 }
 
-// NewClock returns a clock that is ahead of the bubble's time by offset and
-// runs at rate.
+// NewClock returns a clock that is ahead of the virtual time by offset, and advances by rate seconds per second.
 func NewClock(offset time.Duration, rate float64) *Clock {
 	now := time.Now()
-	// Without its monotonic part, as another machine's time would be.
-	return &Clock{anchor: now, shown: now.Add(offset).Round(0), rate: rate}
+	return &Clock{reading: now.Add(offset).Round(0), readAt: now, rate: rate}
 }
 
-// Now is what the clock shows.
+// Now returns the time that the clock shows.
 func (c *Clock) Now() time.Time {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.now(time.Now())
+	return c.nowLocked()
 }
 
-func (c *Clock) now(t time.Time) time.Time {
-	d := t.Sub(c.anchor)
-	if c.rate != 1 {
-		d = time.Duration(float64(d) * c.rate)
-	}
-	return c.shown.Add(d)
+func (c *Clock) nowLocked() time.Time {
+	elapsed := time.Since(c.readAt)
+	return c.reading.Add(elapsed + time.Duration(float64(elapsed)*(c.rate-1)))
 }
 
-// Step moves the clock by d at once.
+// Step sets the clock forward by d, or back if d is negative.
 func (c *Clock) Step(d time.Duration) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	now := time.Now()
-	c.shown, c.anchor = c.now(now).Add(d), now
+	c.reading = c.reading.Add(d)
 }
 
-// SetRate changes how fast the clock runs from now on.
+// SetRate changes how fast the clock runs from now on. A rate of 0 stops it.
 func (c *Clock) SetRate(rate float64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	now := time.Now()
-	c.shown, c.anchor, c.rate = c.now(now), now, rate
+	c.reading, c.readAt, c.rate = c.nowLocked(), time.Now(), rate
 }

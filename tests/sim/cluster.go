@@ -1,61 +1,55 @@
 package sim
 
 import (
+	"cmp"
+	"fmt"
+	"io"
 	"sync"
 	"sync/atomic"
 	"time"
 )
 
-// Config is the shape of a cluster.
+// Config describes a cluster.
 type Config struct {
-	Seed    uint64
-	Nodes   int
-	Clients int
-	// Near and Far bound the one-way delay of links. Defaults: 100 us, 1 ms.
-	Near, Far time.Duration
-	// ClockSpread is how far wall clocks of nodes and clients may be off at the
-	// start, either way. Default: 0, all clocks agree.
-	ClockSpread time.Duration
-	// LosesLast says that Node.Crash(KeepMost) will be used: nodes then keep
-	// snapshots of their last second.
-	LosesLast bool
+	Seed           uint64 // determines all delays, faults and clock offsets
+	Nodes, Clients int
+
+	// MinLatency and MaxLatency bound the one-way delay of the links. The defaults are 100 µs and 1 ms.
+	MinLatency, MaxLatency time.Duration
+
+	// ClockSkew is how far the wall clock of each node and client may be off at the start, in either direction.
+	// By default they all agree.
+	ClockSkew time.Duration
+
+	// Log, if not nil, receives a line for each script and each fault.
+	Log io.Writer
 }
 
-// A Cluster is nodes, clients and the links between them, all made and used in
-// one bubble.
+// A Cluster is a set of independent nodes, the clients that use them, and the links in between. It must be
+// created and used inside one testing/synctest bubble.
 type Cluster struct {
-	Config  Config
-	Dice    Dice
 	Nodes   []*Node
-	Clients []*Client
+	Clients []*Client // must not be read concurrently with AddClient
 
-	mu     sync.Mutex // guards Clients while the cluster runs
-	stats  *Stats
-	faults atomic.Pointer[Faults]
-	trace  trace
-	start  time.Time
+	config  Config
+	stats   *Stats
+	faults  atomic.Pointer[Faults]
+	sources atomic.Uint64 // how many random sources have been created
 
-	aliases *aliases
-	shuffle *shuffle
+	mu sync.Mutex // serializes AddClient and writes to the log
 }
 
-// New starts a cluster. The figures are added to stats as they arise.
+// New starts a cluster, which counts what happens in stats.
 func New(config Config, stats *Stats) *Cluster {
-	if config.Near <= 0 {
-		config.Near = 100 * time.Microsecond
+	config.MinLatency = cmp.Or(config.MinLatency, 100*time.Microsecond)
+	if config.MaxLatency < config.MinLatency {
+		config.MaxLatency = config.MinLatency + 900*time.Microsecond
 	}
-	if config.Far <= config.Near {
-		config.Far = config.Near + 900*time.Microsecond
-	}
-	c := &Cluster{Config: config, Dice: Dice(mix(config.Seed)), stats: stats, start: time.Now(), aliases: newAliases()}
-	c.faults.Store(&Faults{})
+
+	c := &Cluster{config: config, stats: stats}
+	c.SetFaults(nil)
 	for i := range config.Nodes {
-		d := c.Dice.Named("node").Of(uint64(i))
-		n := newNode(i, d, stats, NewClock(c.off(d), 1))
-		if config.LosesLast {
-			n.snapshots = &snapshots{}
-		}
-		c.Nodes = append(c.Nodes, n)
+		c.Nodes = append(c.Nodes, newNode(c, i))
 	}
 	for range config.Clients {
 		c.AddClient()
@@ -63,73 +57,51 @@ func New(config Config, stats *Stats) *Cluster {
 	return c
 }
 
-// AddClient adds one more client.
+// AddClient adds a client with a link to each node.
 func (c *Cluster) AddClient() *Client {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	i := len(c.Clients)
-	d := c.Dice.Named("client").Of(uint64(i))
-	cl := &Client{
-		Index: i, Wall: NewClock(c.off(d), 1), cluster: c, running: make(chan struct{}),
-		ReadTimeout: d.Named("timeout").Between(time.Second, 5*time.Second),
-		HonoursCtx:  d.Named("honours").Chance(0.5),
-	}
-	close(cl.running)
-	for j, n := range c.Nodes {
-		cl.links = append(cl.links, &Link{
-			client: cl, node: n, cluster: c, dice: d.Named("link").Of(uint64(j)),
-			near: c.Config.Near, far: c.Config.Far, same: map[uint64]int{},
-		})
-	}
-	c.Clients = append(c.Clients, cl)
-	return cl
+	client := newClient(c, len(c.Clients))
+	c.Clients = append(c.Clients, client)
+	return client
 }
 
-// off is how far the wall clock of a machine is off at the start.
-func (c *Cluster) off(d Dice) time.Duration {
-	return d.Named("clock").Between(-c.Config.ClockSpread, c.Config.ClockSpread)
-}
+// SetFaults sets the probabilities of faults for all later calls and messages. nil turns them off.
+func (c *Cluster) SetFaults(f *Faults) { c.faults.Store(cmp.Or(f, &Faults{})) }
 
-// alive lists the clients that have not been killed.
-func (c *Cluster) alive() []*Client {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	var alive []*Client
-	for _, cl := range c.Clients {
-		if !cl.Killed() {
-			alive = append(alive, cl)
-		}
-	}
-	return alive
-}
-
-// SetFaults changes the weather for all calls made from now on; nil is calm.
-func (c *Cluster) SetFaults(f *Faults) {
-	if f == nil {
-		f = &Faults{}
-	}
-	c.faults.Store(f)
-}
-
-// Heal mends all links and brings back all nodes and all clients that have not
-// been killed.
+// Heal ends the faults of all nodes, links and clients. Clients that have been killed stay dead.
 func (c *Cluster) Heal() {
 	for _, n := range c.Nodes {
 		n.Resume()
 		n.Restart(0)
-		for f := range refusals {
-			n.Relieve(f)
+		for fault := range rejections {
+			n.StopRejecting(fault)
 		}
 	}
-	for _, cl := range c.Clients {
-		cl.Resume()
-		for _, l := range cl.links {
+	for _, client := range c.Clients {
+		client.Resume()
+		for _, l := range client.links {
 			l.Cut(false)
-			l.Stale(0)
+			l.CloseIdleConnections(0)
 		}
 	}
 }
 
-// Trace is a digest of every script that ran, when, for whom, and of its reply.
-// Two runs of one seed have the same.
-func (c *Cluster) Trace() uint64 { return c.trace.sum.Load() }
+func (c *Cluster) newClock() *Clock {
+	return NewClock(between(c.newSource().next(), -c.config.ClockSkew, c.config.ClockSkew), 1)
+}
+
+// record counts a fault that has affected the given node, link or client.
+func (c *Cluster) record(f Fault, target fmt.Stringer) {
+	c.stats.Count(f)
+	c.logf("%v: %s", target, f)
+}
+
+func (c *Cluster) logf(format string, args ...any) {
+	if c.config.Log == nil {
+		return
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	fmt.Fprintln(c.config.Log, time.Now().UTC().Format("15:04:05.000000"), fmt.Sprintf(format, args...))
+}

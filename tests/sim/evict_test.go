@@ -1,86 +1,126 @@
 package sim_test
 
 import (
-	"testing"
+	"context"
+	"slices"
+	"strconv"
+	"strings"
 	"time"
 
-	"github.com/redlatch/redlatch"
+	"github.com/redlatch/redlatch/internal/backoff"
 	"github.com/redlatch/redlatch/tests/sim"
-	"github.com/redlatch/redlatch/tests/testkit"
+	"github.com/redlatch/redlatch/tests/workload"
 )
 
-// A hold vanishes only from a node that is not needed: not if just two of three nodes have it,
-// and not if the node has it for longer than a majority of the others.
-func TestEvictSparesAMajority(t *testing.T) {
-	put := func(t *testing.T, n *sim.Node, ms string) {
-		t.Helper()
-		if _, err := n.Command("SET", "mutex", "owner", "PX", ms); err != nil {
-			t.Fatal(err)
-		}
-	}
-	testkit.Bubble(t, sim.Config{Seed: 31, Nodes: 3, Clients: 0}, func(t *testing.T, c *sim.Cluster, stats *sim.Stats) {
-		for i, ms := range []string{"5000", "9000", "9000"} {
-			put(t, c.Nodes[i], ms)
-		}
-		if !c.Evict(sim.HoldEvicted, false) || len(c.Nodes[0].Keys()) != 0 {
-			t.Error("want the hold gone that the others have for longer")
-		}
-		if c.Evict(sim.HoldEvicted, false) {
-			t.Error("got a hold evicted that is needed for a majority")
-		}
-		put(t, c.Nodes[0], "5000")
-		time.Sleep(time.Second)
-		put(t, c.Nodes[0], "7999")
-		if !c.Evict(sim.HoldEvicted, false) || !c.Evict(sim.HoldEvicted, true) {
-			t.Error("want the shorter one gone, and recklessly any")
-		}
-		if got := stats.Faults(sim.HoldEvicted); got != 3 {
-			t.Errorf("got %d evictions counted, want 3", got)
-		}
-	})
+var evictedRoles = map[sim.Fault]workload.KeyRole{
+	holdersEvicted: workload.HoldersKey,
+	queueEvicted:   workload.QueueKey,
+	stateEvicted:   workload.StateKey,
+	slotsEvicted:   workload.SlotsKey,
 }
 
-// TestTokensOutliveTheCounter evicts the counter of a lock while its clock has not passed
-// it: a client that has not asked the node yet, and whose clock is behind by less than a
-// second, then gets a token below the last one. A second later nobody does.
-func TestTokensOutliveTheCounter(t *testing.T) {
-	testkit.Bubble(t, sim.Config{Seed: 32, Nodes: 2, Clients: 3}, func(t *testing.T, c *sim.Cluster, _ *sim.Stats) {
-		take := func(client int) int64 {
-			t.Helper()
-			p, err := redlatch.New(nil, c.Clients[client].Nodes()...)
-			if err != nil {
-				t.Fatal(err)
+// A nodeKey is a key on one node.
+type nodeKey struct {
+	node *sim.Node
+	name string
+}
+
+// evict deletes a random key on which no guarantee depends, and returns it with the holders that it had.
+func (r *run) evict(fault sim.Fault) (evicted nodeKey, holders map[string]time.Duration) {
+	var candidates []nodeKey
+	for _, node := range r.network.Nodes {
+		for _, name := range node.Keys() {
+			key := nodeKey{node, name}
+			if workload.RoleOf(name) == evictedRoles[fault] && (r.broken == keysEvicted || r.isExpendable(key)) {
+				candidates = append(candidates, key)
 			}
-			defer p.Close()
-			m := p.Mutex("m")
-			lease, err := m.Lock(t.Context())
-			if err != nil {
-				t.Fatal(err)
+		}
+	}
+	if len(candidates) == 0 {
+		return nodeKey{}, nil
+	}
+
+	evicted = pick(r.random, candidates...)
+	holders = evicted.holders()
+	evicted.command("DEL")
+	r.stats.Count(fault)
+	return evicted, holders
+}
+
+// isExpendable reports whether the guarantees hold without the key. Waiters join the queue again by themselves.
+// Slots are never expendable, so runs that evict them do not check them.
+func (r *run) isExpendable(key nodeKey) bool {
+	switch workload.RoleOf(key.name) {
+	case workload.HoldersKey:
+		for id, ttl := range key.holders() {
+			if !r.isOnOtherMajority(key, id, ttl) {
+				return false
 			}
-			defer lease.Release(t.Context())
-			return lease.Token()
 		}
-		c.Clients[1].Wall.Step(-900 * time.Millisecond)
-		c.Clients[2].Wall.Step(-900 * time.Millisecond)
-		first := take(0)
-		if c.Evict(sim.LineEvicted, false) {
-			t.Error("got the counter evicted that the clock has not passed")
+	case workload.StateKey:
+		// The clock replaces a token once it is ahead by more than a new token may lag it. Versions keep a delayed
+		// Extend from shortening a lock.
+		text, _ := key.command("HGET", "token").(string)
+		token, _ := strconv.ParseInt(text, 10, 64)
+		isVersion := func(field any) bool { return strings.HasPrefix(field.(string), "version:") }
+		return key.node.Clock.Now().Sub(time.UnixMicro(token)) > second+2*r.cluster.ClockSkew &&
+			!slices.ContainsFunc(key.command("HKEYS").([]any), isVersion)
+	}
+	return true
+}
+
+// isOnOtherMajority reports whether a majority of the nodes, not counting that of key, keeps a holder for ttl.
+func (r *run) isOnOtherMajority(key nodeKey, id string, ttl time.Duration) bool {
+	count := 0
+	for _, node := range r.network.Nodes {
+		if left, ok := (nodeKey{node, key.name}).holders()[id]; ok && node != key.node && left >= ttl {
+			count++
 		}
-		for c.Evict(sim.LineEvicted, true) {
+	}
+	return count > len(r.network.Nodes)/2
+}
+
+func (k nodeKey) command(name string, args ...string) any {
+	reply, _ := k.node.Command(append([]string{name, k.name}, args...)...)
+	return reply
+}
+
+// holders returns the holders in a lock's first key, with the time that each has left.
+func (k nodeKey) holders() map[string]time.Duration {
+	holders := map[string]time.Duration{}
+	if id, isMutex := k.command("GET").(string); isMutex {
+		holders[id] = time.Duration(k.command("PTTL").(int)) * ms
+	}
+
+	members, _ := k.command("ZRANGE", "0", "-1", "WITHSCORES").([]any)
+	for member := range slices.Chunk(members, 2) {
+		expiry, _ := strconv.ParseFloat(member[1].(string), 64)
+		if left := time.UnixMilli(int64(expiry)).Sub(k.node.Clock.Now()); left > 0 {
+			holders[member[0].(string)] = left
 		}
-		if got := take(1); got >= first {
-			t.Errorf("at once: got the token %d after %d, want it to show that it is too early", got, first)
+	}
+	return holders
+}
+
+// checkRepairs makes single nodes forget locks that are held, until ctx ends. Each holder must restore its lock in
+// time, unless it has released it by then.
+func (r *run) checkRepairs(ctx context.Context) {
+	for backoff.Sleep(ctx, r.random.between(0, second)) {
+		key, holders := r.evict(holdersEvicted)
+		if len(holders) == 0 || !backoff.Sleep(ctx, r.maxRepairTime()) {
+			continue
 		}
-		time.Sleep(1100 * time.Millisecond)
-		evicted := 0
-		for c.Evict(sim.LineEvicted, false) {
-			evicted++
+
+		restored := key.holders()
+		time.Sleep(r.roundTrip()) // a release may have reached only this node so far
+		for id := range holders {
+			switch _, isRestored := restored[id]; {
+			case !r.isOnOtherMajority(key, id, 0):
+			case isRestored:
+				r.stats.Count(holderRepaired)
+			default:
+				r.violated(ruleRepair, "%v still lacks %s in %q after %v", key.node, id, key.name, r.maxRepairTime())
+			}
 		}
-		if evicted != 2 {
-			t.Errorf("%d counters were evicted that the clock has passed, want both", evicted)
-		}
-		if got := take(2); got <= first {
-			t.Errorf("a second later: got the token %d after %d", got, first)
-		}
-	})
+	}
 }

@@ -3,342 +3,289 @@ package sim
 import (
 	"context"
 	"fmt"
-	"hash/fnv"
-	"slices"
-	"strconv"
+	"io"
+	"math/rand/v2"
+	"net"
+	"os"
 	"sync"
+	"syscall"
 	"time"
 
 	"github.com/redlatch/redlatch/core"
 )
 
-// stagger is the time within which goroutines that were held up together go on, each at an
-// instant of its own: within one instant, their order would be left to chance.
-const stagger = time.Millisecond
+// A link's errors have the same types as those of a real connection, because the library decides by their types
+// whether a call may have run and whether to send it again.
+var (
+	errRefused = &net.OpError{Op: "dial", Net: "tcp", Err: syscall.ECONNREFUSED}
+	errReset   = &net.OpError{Op: "read", Net: "tcp", Err: syscall.ECONNRESET}
+	errTimeout = &net.OpError{Op: "read", Net: "tcp", Err: os.ErrDeadlineExceeded}
+)
 
-// A Link joins a client and a node. It is the core.Scripter and core.Subscriber
-// that the client hands to the library.
+// A Link stands for a Redis client and the network between it and one node. It implements [core.Scripter],
+// [core.Pipeliner], [core.Subscriber] and [core.ReplicaWaiter], and is safe for concurrent use.
 type Link struct {
+	cluster *Cluster
 	client  *Client
 	node    *Node
-	cluster *Cluster
-	dice    Dice
+	source  *source
 
-	// One-way delay in calm weather: uniform in [near, far).
-	near, far time.Duration
-	severed   bool      // cut for good
-	lasting   []Fault   // what every call meets
-	met       sync.Once // they have been counted
-
-	mu      sync.Mutex
-	cut     bool
-	stale   int            // connections of the client's pool that are dead
-	noticed bool           // one of them has been
-	instant time.Time      // the instant that same counts for
-	same    map[uint64]int // equal calls made at that instant
+	mu                     sync.Mutex
+	minLatency, maxLatency time.Duration
+	cut                    bool
+	closedConnections      int
 }
 
-// SetDelay sets the bounds of the one-way delay. It must be called before the link is used.
-func (l *Link) SetDelay(near, far time.Duration) { l.near, l.far = near, far }
+func (l *Link) String() string { return fmt.Sprintf("%v to %v", l.client, l.node) }
 
-// Cut stops everything on the link, silently, or mends it.
+// SetLatency sets the bounds of the link's one-way delay.
+func (l *Link) SetLatency(low, high time.Duration) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.minLatency, l.maxLatency = low, high
+}
+
+func (l *Link) latency(rng *rand.Rand) time.Duration {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return between(rng, l.minLatency, l.maxLatency)
+}
+
+// Cut sets whether the link silently drops everything.
 func (l *Link) Cut(cut bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if cut && !l.cut {
-		l.cluster.stats.Count(LinkCut)
+		l.cluster.record(LinkCut, l)
 	}
 	l.cut = cut
 }
 
-// Sever stops everything on the link for good, before it is used. Mending does not help.
-func (l *Link) Sever() {
-	l.severed = true
-	l.lasting = append(l.lasting, CutOff)
-}
-
-// Slow sets the one-way delay of the link, before it is used: uniform in [far/2, far).
-func (l *Link) Slow(far time.Duration) {
-	l.near, l.far = far/2, far
-	l.lasting = append(l.lasting, SlowNode)
-}
-
-// Stale makes the next calls fail at once, so many of them: the server has closed the
-// connections of the client's pool, and the client does not know yet.
-func (l *Link) Stale(calls int) {
+func (l *Link) isCut() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.stale, l.noticed = calls, false
+	return l.cut
 }
 
-// staled tells whether the pool has dead connections.
-func (l *Link) staled() bool {
+// CloseIdleConnections makes the next n calls fail with [io.EOF], as they do when the server has closed the
+// connections in a client's pool.
+func (l *Link) CloseIdleConnections(n int) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.stale > 0
+	l.closedConnections = n
 }
 
-// takeStale tells whether a call gets a connection that is dead.
-func (l *Link) takeStale() bool {
+// takeClosedConnection reports whether a call gets a connection that the server has closed.
+func (l *Link) takeClosedConnection() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.stale == 0 {
+	if l.closedConnections == 0 {
 		return false
 	}
-	l.stale--
-	if !l.noticed {
-		l.noticed = true
-		l.cluster.stats.Count(StaleConn)
-	}
+	l.closedConnections--
+	l.cluster.record(ConnectionClosed, l)
 	return true
 }
 
-// dead tells whether what is on the wire now is lost.
-func (l *Link) dead() bool {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.cut || l.severed
-}
+// WallClock returns the time that the library uses as the client's wall clock.
+func (l *Link) WallClock() time.Time { return l.client.Clock.Now() }
 
-// EvalSha implements core.Scripter.
+// EvalSha implements [core.Scripter].
 func (l *Link) EvalSha(ctx context.Context, sha1 string, keys, args []string) (any, error) {
 	return core.PipelineOne(ctx, l, core.Call{Command: "EVALSHA", Script: sha1, Keys: keys, Args: args})
 }
 
-// Eval implements core.Scripter.
+// Eval implements [core.Scripter].
 func (l *Link) Eval(ctx context.Context, source string, keys, args []string) (any, error) {
 	return core.PipelineOne(ctx, l, core.Call{Command: "EVAL", Script: source, Keys: keys, Args: args})
 }
 
-// Route implements core.Pipeliner.
+// Route implements [core.Pipeliner].
 func (l *Link) Route(string) (server string, ok bool) { return "", true }
 
-// Pipeline implements core.Pipeliner. The calls share one connection, and so one fate.
+// Pipeline implements [core.Pipeliner]. The calls share a connection, so a fault affects them all.
 func (l *Link) Pipeline(ctx context.Context, calls []core.Call) ([]any, error) {
-	commands := make([][]string, len(calls))
-	for i, c := range calls {
-		commands[i] = slices.Concat([]string{c.Command, c.Script, strconv.Itoa(len(c.Keys))}, c.Keys, c.Args)
-	}
-	return l.call(ctx, commands)
+	resp := l.roundTrip(ctx, request{calls: calls})
+	return resp.replies, resp.err
 }
 
-// integers returns the integers at the top level of a reply.
-func integers(reply any) (all []int64) {
-	array, isArray := reply.([]any)
-	if !isArray {
-		array = []any{reply}
-	}
-	for _, element := range array {
-		if n, ok := element.(int64); ok {
-			all = append(all, n)
-		}
-	}
-	return all
+// PipelineAndWait implements [core.ReplicaWaiter]. Each node has one replica; see [Node.SetReplicationLag].
+func (l *Link) PipelineAndWait(ctx context.Context, calls []core.Call, _ int, timeout time.Duration) (
+	[]any, int, error,
+) {
+	resp := l.roundTrip(ctx, request{calls: calls, replicaTimeout: timeout})
+	return resp.replies, resp.acknowledged, resp.err
 }
 
-// WallClock is what the library reads as the client's wall clock.
-func (l *Link) WallClock() time.Time {
-	l.cluster.shuffle.yield()
-	return l.client.Wall.Now()
+// Adapter returns the link as a Scripter that is a [core.Pipeliner] and a [core.Subscriber] only if requested.
+func (l *Link) Adapter(pipeliner, subscriber bool) core.Scripter {
+	type basic interface {
+		core.Scripter
+		core.ReplicaWaiter
+		WallClock() time.Time
+	}
+	type withPipeliner struct {
+		basic
+		core.Pipeliner
+	}
+	type withSubscriber struct {
+		basic
+		core.Subscriber
+	}
+
+	switch {
+	case pipeliner && subscriber:
+		return l
+	case pipeliner:
+		return withPipeliner{l, l}
+	case subscriber:
+		return withSubscriber{l, l}
+	default:
+		return struct{ basic }{l}
+	}
 }
 
-// circumstance is the dice of a call made now; equal calls that are made at one instant for
-// one caller are numbered.
-func (l *Link) circumstance(ctx context.Context, commands [][]string) (d Dice, label string) {
-	first := commands[0]
-	label, key, args := first[0], first[1], slices.Concat(first[:1], first[2:]) // an id is the second word, as in scripts
-	if own := keysOf(first); isScript(first) {
-		h := fnv.New64a()
-		h.Write([]byte(first[1]))
-		label, key, args = label+" "+strconv.FormatUint(h.Sum64(), 36), own[0], first[3+len(own):]
-	}
-	label += " " + nameless(key)
-	for _, words := range commands[1:] {
-		args = append(args, words...)
-	}
-	what := l.cluster.aliases.digest(Dice(0).Of(uint64(l.client.Index), uint64(caller(ctx, key))), label, args)
-
-	now := time.Now()
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if !now.Equal(l.instant) {
-		l.instant = now
-		clear(l.same)
-	}
-	l.same[what]++
-	return l.dice.Of(uint64(now.UnixNano()), what, uint64(l.same[what])), label
+type request struct {
+	calls          []core.Call
+	replicaTimeout time.Duration // if not 0, WAIT follows the calls
 }
 
-// call is one call of the client library: it comes back with the answer, at the
-// read timeout, or when the context ends if the client library minds it.
-func (l *Link) call(ctx context.Context, commands [][]string) ([]any, error) {
-	l.cluster.shuffle.yield()
+type response struct {
+	replies      []any
+	acknowledged int   // the reply to WAIT
+	err          error // of the connection
+}
+
+// roundTrip does what the Redis client does: it sends a request and waits for the response.
+func (l *Link) roundTrip(ctx context.Context, req request) (resp response) {
 	l.cluster.stats.Calls.Add(1)
-	l.client.calls.Add(1)
-	defer func() {
-		l.client.heard.Store(time.Now().UnixNano())
-		l.client.calls.Add(-1)
-	}()
-	l.met.Do(func() {
-		for _, f := range l.lasting {
-			l.cluster.stats.Count(f)
-		}
-	})
-	d, label := l.circumstance(ctx, commands)
-	l.cluster.trace.note("call", l.client.Index, l.node.Index, label, d)
-	var done <-chan struct{}
-	if l.client.HonoursCtx {
-		done = ctx.Done()
+	rng, networkRNG := l.source.next(), l.source.next()
+	if !l.client.HonorsContext {
+		ctx = context.Background()
 	}
-	if !l.client.awake(d, done) {
-		return nil, ctx.Err()
+	if err := l.client.running.pass(ctx, rng); err != nil {
+		return response{err: err}
 	}
-	back := make(chan answer, 1)
+
+	responses := make(chan response, 1)
+	if !l.client.Killed() {
+		go func() {
+			if resp, arrived := l.transmit(req, networkRNG); arrived && !l.client.Killed() {
+				responses <- resp
+			}
+		}()
+	}
+
 	timeout := time.NewTimer(l.client.ReadTimeout)
 	defer timeout.Stop()
-	if !l.client.Killed() {
-		go l.carry(d, label, commands, back)
-	}
-	var a answer
-	l.cluster.shuffle.yield()
 	select {
-	case a = <-back:
+	case resp = <-responses:
 	case <-timeout.C:
-		a.err = errTimeout
-	case <-done:
-		a.err = ctx.Err()
+		resp.err = errTimeout
+	case <-ctx.Done():
+		resp.err = ctx.Err()
 	}
-	if a.err != nil { // the calls of one instant end at one instant
-		time.Sleep(d.Named("noticed").Between(0, stagger))
+
+	if resp.err != nil {
+		time.Sleep(between(rng, 0, stagger))
 	}
-	if !l.client.awake(d.Named("reply"), done) {
-		a = answer{err: ctx.Err()}
+	if err := l.client.running.pass(ctx, rng); err != nil {
+		return response{err: err}
 	}
-	if l.client.Killed() && a.err == nil {
-		<-timeout.C
-		a = answer{err: errTimeout}
-	}
-	l.cluster.shuffle.yield()
-	l.cluster.trace.note("back", l.client.Index, l.node.Index, label, d, a.err)
-	return a.replies, a.err
+	return resp
 }
 
-// carry takes a call to the node and its answer back, if they get there. What
-// has been sent is executed whether or not the caller still waits.
-func (l *Link) carry(d Dice, label string, commands [][]string, back chan<- answer) {
-	var (
-		stats   = l.cluster.stats
-		faults  = l.cluster.faults.Load()
-		out, in = d.Named("out").Between(l.near, l.far), d.Named("in").Between(l.near, l.far)
-		fault   = Fault(-1)
-	)
-	if f, ok := faults.pick(d.Named("fault")); ok {
-		fault = f
-	}
-	if l.dead() {
-		return
-	}
-	epoch, up := l.node.epochNow()
-	if !up {
-		time.Sleep(out + in)
-		back <- answer{err: errRefused}
-		return
+// maxRetryDelay bounds how long the Redis client waits before it repeats a call.
+const maxRetryDelay = 600 * time.Millisecond
+
+// transmit does what the network does: it carries a request to the node and the response back, unless a fault
+// intervenes. The node runs the request even if the client has stopped waiting for it.
+func (l *Link) transmit(req request, rng *rand.Rand) (resp response, arrived bool) {
+	outbound, inbound := l.latency(rng), l.latency(rng)
+	conn, connected := l.node.connect()
+	switch {
+	case l.isCut():
+		return response{}, false
+	case !connected:
+		time.Sleep(outbound + inbound)
+		return response{err: errRefused}, true
+	case l.takeClosedConnection():
+		return response{err: io.EOF}, true
 	}
 
-	if l.staled() { // which of the calls of one instant meet a dead one must follow from the seed
-		time.Sleep(d.Named("connection").Between(0, stagger))
-	}
-	if l.takeStale() {
-		back <- answer{err: errEOF}
-		return
+	faults := l.cluster.faults.Load()
+	fault := faults.choose(rng)
+	if fault != "" {
+		l.cluster.record(fault, l)
 	}
 
 	switch fault {
 	case RequestLost:
-		stats.Count(fault)
-		return
+		return response{}, false
 	case ResetBefore:
-		stats.Count(fault)
-		time.Sleep(out)
-		back <- answer{err: errReset}
-		return
+		time.Sleep(outbound)
+		return response{err: errReset}, true
 	case ErrorReply:
-		stats.Count(fault)
-		time.Sleep(out + in)
-		back <- answer{err: ReplyError(passing[d.Named("reply").N(len(passing))])}
-		return
+		time.Sleep(outbound + inbound)
+		return response{err: transientErrors[rng.IntN(len(transientErrors))]}, true
+	case ResetAfter:
+		req.calls = req.calls[:1+rng.IntN(len(req.calls))]
 	case Delayed:
-		stats.Count(fault)
-		extra := d.Named("extra").Between(l.far, faults.MaxDelay)
-		if d.Named("way").Chance(0.5) {
-			out += extra
+		if delay := between(rng, 0, faults.MaxDelay); rng.IntN(2) == 0 {
+			outbound += delay
 		} else {
-			in += extra
+			inbound += delay
 		}
 	case LateOriginal:
-		stats.Count(fault)
-		late := d.Named("late").Between(l.far, faults.MaxDelay)
-		go func() {
-			time.Sleep(late)
-			l.execute(d.Named("original"), label, epoch, commands)
-		}()
-		out += d.Named("backoff").Between(time.Millisecond, min(late, 600*time.Millisecond))
+		delay := between(rng, 0, faults.MaxDelay)
+		time.AfterFunc(outbound+delay, func() { l.execute(conn, req, l.source.next()) })
+		outbound += between(rng, 0, min(delay, maxRetryDelay))
 	}
 
-	time.Sleep(out)
-	if l.dead() {
-		return
+	time.Sleep(outbound)
+	if l.isCut() {
+		return response{}, false
 	}
-	if fault == ResetAfter { // some of the commands
-		commands = commands[:1+d.Named("some").N(len(commands))]
+	resp = l.execute(conn, req, rng)
+
+	switch fault {
+	case ReplyLost:
+		return response{}, false
+	case ResetAfter:
+		resp = response{err: errReset}
+	case Resent:
+		time.Sleep(between(rng, 0, maxRetryDelay))
+		conn, _ = l.node.connect()
+		resp = l.execute(conn, req, rng)
 	}
-	a := l.execute(d, label, epoch, commands)
-	if a.err == nil {
-		switch fault {
-		case ReplyLost:
-			stats.Count(fault)
-			return
-		case ResetAfter:
-			stats.Count(fault)
-			a = answer{err: errReset}
-		case Resent:
-			stats.Count(fault)
-			time.Sleep(d.Named("backoff").Between(l.near, 600*time.Millisecond))
-			if epoch, up = l.node.epochNow(); !up {
-				a = answer{err: errRefused}
-				break
-			}
-			a = l.execute(d.Named("again"), label, epoch, commands)
-		}
+
+	time.Sleep(inbound)
+	if !l.node.isConnected(conn) {
+		resp = response{err: errReset}
 	}
-	time.Sleep(in)
-	if l.dead() || l.client.Killed() {
-		return
-	}
-	if now, up := l.node.epochNow(); a.err == nil && (!up || now != epoch) {
-		a = answer{err: errReset}
-	}
-	back <- a
+	return resp, !l.isCut()
 }
 
-// execute runs the commands on the node and enters them in the trace. Now and then others come in between.
-func (l *Link) execute(d Dice, label string, epoch int, commands [][]string) (a answer) {
-	numbers := []int64{int64(l.client.Index), int64(l.node.Index)}
-	for i, words := range commands {
-		if between := d.Named("between").Of(uint64(i)); i > 0 && between.Chance(0.1) {
-			time.Sleep(between.Between(0, stagger))
+// execute runs a request that has reached the node.
+func (l *Link) execute(conn connection, req request, rng *rand.Rand) (resp response) {
+	for i, call := range req.calls {
+		if i > 0 && rng.IntN(10) == 0 {
+			time.Sleep(between(rng, 0, stagger)) // a pipeline is not atomic, so let other clients in
 		}
-		reply, err := l.node.do(d, epoch, words)
-		l.cluster.trace.note("args", l.client.Index, l.node.Index, fmt.Sprintf("%q", words[2:]))
-		if _, refused := reply.(error); err != nil || refused {
-			label = "error"
-		}
+		_ = l.node.running.pass(context.Background(), rng)
+
+		reply, err := l.node.runScript(conn, call)
 		if err != nil {
-			return answer{err: err}
+			return response{err: err}
 		}
-		own := integers(reply)
-		a.replies, numbers = append(a.replies, reply), append(numbers, own...)
+		if l.cluster.config.Log != nil {
+			l.cluster.logf("%v: %s %s %.60q = %v", l, scriptName(call), call.Keys[0], call.Args, reply)
+		}
+		resp.replies = append(resp.replies, reply)
 	}
-	l.cluster.trace.add(time.Now(), label, numbers...)
-	return a
+
+	if req.replicaTimeout > 0 {
+		resp.acknowledged = l.node.waitForReplica(req.replicaTimeout)
+	}
+	return resp
 }

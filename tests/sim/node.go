@@ -1,174 +1,133 @@
 package sim
 
 import (
+	"crypto/sha1"
+	"fmt"
+	"regexp"
 	"slices"
-	"strings"
+	"strconv"
 	"sync"
 	"time"
 
+	"github.com/redlatch/redlatch/core"
 	"github.com/redlatch/redlatch/redlatchtest/server"
 )
 
-// An answer is what a call came to.
-type answer struct {
-	replies []any
-	err     error // of the connection
-}
+// A ReplyError is an error reply, with the text that the server sent.
+type ReplyError = server.Error
 
-// A Node is one Redis server on a clock of its own. Its methods are safe for concurrent use.
+// A Node is a Redis server with its own clock. Its methods are safe for concurrent use.
 type Node struct {
 	Index int
 	Clock *Clock
-	// Deletes is the node's command that deletes a key if it has a value; "": it has none. Set it while no call is under way.
-	Deletes string
 
-	dice  Dice
-	stats *Stats
+	cluster *Cluster
+	running gate
 
-	mu        sync.Mutex
-	redis     *server.Server
-	synced    time.Time // by the node's clock, when it was looked at
-	down      bool
-	epoch     int            // counts the starts: connections do not outlive one
-	resumed   chan struct{}  // closed while the node is not paused
-	loading   time.Time      // the bubble's time until which it answers LOADING
-	troubles  map[Fault]bool // that it is in, and whether they have met something
-	moved     bool           // the call that runs is served where the slot is being moved to
-	wrote     bool           // the call that runs has
-	subs      map[string][]*subscription
-	snapshots *snapshots    // nil if the run never asks for one
-	overhears func(message) // all that is published, with mu held; nil: nobody does
+	mu            sync.Mutex
+	server        *server.Server
+	down          bool
+	incarnation   connection // changes with each crash, which breaks all connections
+	loadingUntil  time.Time
+	rejecting     map[Fault]bool // the value is true once a call has been rejected
+	script        scriptState    // of the script that is running
+	scriptErrors  []error
+	subscriptions []*subscription
+
+	replicationLag time.Duration
+	unreplicated   []snapshot // the data before each script whose writes have not reached the replica
 }
 
-// A message is what a script published.
-type message struct {
-	channel, payload string
-}
+// A connection identifies the incarnation of the node that accepted it.
+type connection int
 
-// newNode starts an empty node.
-func newNode(index int, dice Dice, stats *Stats, clock *Clock) *Node {
-	n := &Node{Index: index, Clock: clock, dice: dice, stats: stats, subs: map[string][]*subscription{}, troubles: map[Fault]bool{}}
-	n.Deletes = deletions[dice.Named("deletes").N(len(deletions))]
-	n.resumed = make(chan struct{})
-	close(n.resumed)
-	n.boot()
+func newNode(cluster *Cluster, index int) *Node {
+	n := &Node{Index: index, Clock: cluster.newClock(), cluster: cluster, rejecting: map[Fault]bool{}}
+	n.startEmptyLocked()
 	return n
 }
 
-// boot makes a fresh, empty server.
-func (n *Node) boot() {
-	n.redis = server.New(n.Clock.Now)
-	learn.Do(func() { learnCommands(n.redis) })
-	n.redis.Publish, n.redis.Refuse = n.publish, n.refuseCommand
-	n.sync()
+func (n *Node) startEmptyLocked() {
+	n.server = server.New(n.Clock.Now)
+	n.server.Publish, n.server.Refuse = n.publishLocked, n.interceptLocked
 }
 
-// sync lets the node's time pass up to now.
-func (n *Node) sync() {
-	n.redis.Sync()
-	n.synced = n.Clock.Now()
-}
+func (n *Node) String() string { return fmt.Sprintf("node-%d", n.Index) }
 
-// publish sends a message on its way to the subscribers, n.mu held.
-func (n *Node) publish(channel, payload string) int {
-	n.stats.Published.Add(1)
-	if strings.Contains(payload, "\n") {
-		n.stats.Given.Add(1)
-	}
-	if n.overhears != nil {
-		n.overhears(message{channel, payload})
-	}
-	for _, s := range n.subs[channel] {
-		s.push(payload)
-	}
-	return len(n.subs[channel])
-}
-
-// epochNow is the connection that a call made now would use; ok is false if
-// the node cannot be reached.
-func (n *Node) epochNow() (epoch int, ok bool) {
+func (n *Node) connect() (conn connection, ok bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	return n.epoch, !n.down
+	return n.incarnation, !n.down
 }
 
-// do executes a command that arrives on the connection of an epoch. A paused
-// node executes it when it goes on, whether or not anybody still waits for it.
-// d tells apart calls that become due at one instant.
-func (n *Node) do(d Dice, epoch int, args []string) (reply any, err error) {
-	for {
-		n.mu.Lock()
-		if n.down || n.epoch != epoch {
-			n.mu.Unlock()
-			return nil, errReset
-		}
-		select {
-		case <-n.resumed:
-			defer n.mu.Unlock()
-			return n.serve(args), nil
-		default:
-		}
-		resumed := n.resumed
-		n.mu.Unlock()
-		<-resumed
-		time.Sleep(d.Named("resumed").Between(0, stagger))
-	}
+func (n *Node) isConnected(conn connection) bool {
+	current, up := n.connect()
+	return up && conn == current
 }
 
-// serve runs a command, n.mu held.
-func (n *Node) serve(args []string) any {
-	if time.Now().Before(n.loading) {
-		return ReplyError(passing[0])
-	}
-	n.sync()
-	if text := n.refuseCall(args); text != "" {
-		return ReplyError(text)
-	}
-	if n.snapshots != nil {
-		n.snapshots.maybe(n.redis, n.synced)
-	}
-	n.wrote = false
-	if isScript(args) {
-		n.stats.Scripts.Add(1)
-	}
-	switch {
-	case args[0] == n.Deletes:
-		n.stats.Deletions.Add(1)
-		return n.redis.Do("DELEX", args[1], "IFEQ", args[len(args)-1])
-	case slices.Contains(deletions, args[0]):
-		return ReplyError("ERR unknown command '" + args[0] + "'")
-	case isScript(args) && len(args) == 5 && owner(args[4]) != args[4]: // drop.lua, which tells what the server has
-		if reply := n.redis.Do(args...); reply != int64(1) {
-			return reply
-		}
-		return int64(1 + slices.Index(deletions, n.Deletes))
-	}
-	return n.redis.Do(args...)
-}
-
-// deletions are the commands by which servers delete a key if it has a value, as drop.lua counts them.
-var deletions = []string{"", "DELEX", "DELIFEQ"}
-
-// Run runs EVAL or EVALSHA on the node at once, past all faults, and returns the
-// integers that it replies with.
-func (n *Node) Run(args ...string) ([]int64, error) {
+// runScript returns the reply to a call, which may be a ReplyError. It returns an error if the connection has
+// been broken.
+func (n *Node) runScript(conn connection, call core.Call) (reply any, err error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	reply := n.serve(args)
-	if err, failed := reply.(error); failed {
-		return nil, err
+	if n.down || conn != n.incarnation {
+		return nil, errReset
 	}
-	return integers(reply), nil
+
+	n.script = scriptState{running: true}
+	defer func() { n.script = scriptState{} }()
+	if rejection := n.rejectCallLocked(call.Keys); rejection != "" {
+		return rejection, nil
+	}
+
+	n.cluster.stats.Scripts.Add(1)
+	head := []string{call.Command, call.Script, strconv.Itoa(len(call.Keys))}
+	reply = n.server.Do(slices.Concat(head, call.Keys, call.Args)...)
+	if err, failed := reply.(ReplyError); failed && !n.script.rejected && runtimeError.MatchString(string(err)) {
+		n.scriptErrors = append(n.scriptErrors, err)
+	}
+	return reply, nil
 }
 
-// Command runs one command on the node at once, past all faults, for tests and
-// for looking at what a run left behind. The reply is an int, a string, nil or a slice of these.
+// runtimeError matches the errors of Lua and of commands, as opposed to those that a script returns on purpose.
+var runtimeError = regexp.MustCompile(`^(ERR|WRONGTYPE) `)
+
+// ScriptErrors returns the runtime errors of the scripts that the node has run, other than those that a fault
+// caused. Clients may never see them, because a majority of the other nodes can hide them.
+func (n *Node) ScriptErrors() []error {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return slices.Clone(n.scriptErrors)
+}
+
+var (
+	scriptHeader = regexp.MustCompile(`(?m)^-- (\w+)\.lua: `)
+	scriptNames  sync.Map // by SHA-1 digest
+)
+
+// scriptName returns the name in the last header of a call's script, such as "acquire". For EVALSHA, it returns
+// "" unless it has seen the source.
+func scriptName(call core.Call) string {
+	if call.Command == "EVALSHA" {
+		name, _ := scriptNames.Load(call.Script)
+		text, _ := name.(string)
+		return text
+	}
+
+	var name string
+	for _, header := range scriptHeader.FindAllStringSubmatch(call.Script, -1) {
+		name = header[1]
+	}
+	scriptNames.Store(fmt.Sprintf("%x", sha1.Sum([]byte(call.Script))), name)
+	return name
+}
+
+// Command runs a command on the node's data at once, regardless of any faults. The reply is an int, a string,
+// nil, or a []any.
 func (n *Node) Command(args ...string) (any, error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	n.redis.Refuse = nil
-	defer func() { n.redis.Refuse = n.refuseCommand }()
-	switch reply := n.redis.Do(args...).(type) {
+	switch reply := n.server.Do(args...).(type) {
 	case error:
 		return nil, reply
 	case int64:
@@ -176,4 +135,34 @@ func (n *Node) Command(args ...string) (any, error) {
 	default:
 		return reply, nil
 	}
+}
+
+// Keys returns the node's keys in sorted order.
+func (n *Node) Keys() []string {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.server.Sync()
+	return n.server.Keys()
+}
+
+// Pause makes the node hang. It still accepts calls, and runs them in random order when it resumes.
+func (n *Node) Pause() {
+	if n.running.close() {
+		n.cluster.record(NodePaused, n)
+	}
+}
+
+// Resume ends a pause.
+func (n *Node) Resume() { n.running.open() }
+
+// Step moves the node's clock by d.
+func (n *Node) Step(d time.Duration) {
+	n.cluster.record(NodeClockStepped, n)
+	n.Clock.Step(d)
+}
+
+// SetRate makes the node's clock advance by rate seconds per second.
+func (n *Node) SetRate(rate float64) {
+	n.cluster.record(NodeClockDrifted, n)
+	n.Clock.SetRate(rate)
 }

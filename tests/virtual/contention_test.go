@@ -435,7 +435,7 @@ func TestLocksStayExclusiveUnderRandomFaults(t *testing.T) {
 			}
 			for i := 0; ctx.Err() == nil; i++ {
 				n, link := w.nodes[i%nodes], processes[i%3].conns[i%nodes].link
-				[]func(){n.Pause, func() { n.crash(sim.KeepAll) }, func() { link.Cut(true) }, func() {}}[i%4]()
+				[]func(){n.Pause, func() { n.Crash(sim.KeepAll) }, func() { link.Cut(true) }, func() {}}[i%4]()
 				time.Sleep(time.Duration(i%5) * 600 * ms)
 				w.cluster.Heal()
 				time.Sleep(2 * time.Second)

@@ -184,7 +184,7 @@ var doOutcomes = []struct {
 	},
 	{
 		name:    "the nodes are down",
-		setUp:   func(c *doCall) { c.eachNode(func(n *node) { n.crash(sim.KeepAll) }) },
+		setUp:   func(c *doCall) { c.eachNode(func(n *node) { n.Crash(sim.KeepAll) }) },
 		outcome: notRun, want: []error{redlatch.ErrNotRun, errNode},
 	},
 	{

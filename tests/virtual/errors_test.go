@@ -184,9 +184,9 @@ func TestPingReportsWhetherLocksWork(t *testing.T) {
 			time.Sleep(promptly)
 			w.wantNoKeys()
 
-			w.nodes[0].Trouble(trouble)
+			w.nodes[0].StartRejecting(trouble)
 			w.wantError(p.Ping(w.ctx))
-			w.nodes[1].Trouble(trouble)
+			w.nodes[1].StartRejecting(trouble)
 			w.wantError(p.Ping(w.ctx), errNode)
 
 			w.cluster.Heal()

@@ -188,7 +188,7 @@ func TestServerListedTwiceDoesNotCountTwice(t *testing.T) {
 			return []core.Scripter{conns[0], struct{ *conn }{conns[0]}, conns[1]}
 		}
 		p := w.newProcessOn(firstTwice, redlatch.Options{})
-		w.nodes[1].crash(sim.KeepAll)
+		w.nodes[1].Crash(sim.KeepAll)
 		if err := w.tryLockError(p.mutex()); err == nil {
 			w.Fatal("one server has counted as a majority of three")
 		}

@@ -39,7 +39,7 @@ func TestValidityCountsFromTheOldestRequestOfTheMajority(t *testing.T) {
 	run(t, 3, func(w *world) {
 		p := w.newProcess()
 		w.wantFree(p.mutex())
-		w.nodes[2].crash(sim.KeepAll)
+		w.nodes[2].Crash(sim.KeepAll)
 
 		p.conns[1].inject("acquire", once, dropRequest)
 		start := time.Now()
@@ -238,7 +238,7 @@ func TestCrashedHolderBlocksOthersForOneExpiry(t *testing.T) {
 
 		time.Sleep(expiry / 2)
 		for _, n := range w.nodes { // restarts that keep the data change nothing
-			n.crash(sim.KeepAll)
+			n.Crash(sim.KeepAll)
 			n.Restart(0)
 		}
 		time.Sleep(time.Until(start.Add(expiry - promptly)))
@@ -370,7 +370,7 @@ func TestRepairRestoresTheLockOnANodeThatLostIt(t *testing.T) {
 		time.Sleep(cadence + promptly)
 		wantEqual(w, "the holders", fmt.Sprint(w.nodes[0].holders(k)), fmt.Sprint(w.nodes[1].holders(k)))
 
-		w.nodes[1].crash(sim.KeepNone)
+		w.nodes[1].Crash(sim.KeepNone)
 		time.Sleep(2 * expiry)
 		w.release(lease)
 	}, 3)

@@ -469,7 +469,7 @@ func (c *redisCluster) Refresh() { c.refreshes.Add(1) }
 
 // nodeFailures are the ways in which a node stops working for good, for all processes that exist.
 var nodeFailures = map[string]func(*node){
-	"crashed": func(n *node) { n.crash(sim.KeepAll) },
+	"crashed": func(n *node) { n.Crash(sim.KeepAll) },
 	"hung":    (*node).Pause,
 	"unreachable": func(n *node) {
 		for _, p := range n.w.processes {

@@ -309,7 +309,7 @@ func TestAcquireThatCannotCommitLeavesNothingBehind(t *testing.T) {
 func TestOwnedLockSurvivesTheLossOfAMinority(t *testing.T) {
 	run(t, 3, func(w *world) {
 		p := w.newProcess()
-		w.nodes[0].crash(sim.KeepNone)
+		w.nodes[0].Crash(sim.KeepNone)
 		record := w.own(p, "alice", time.Minute)
 		w.nodes[0].Restart(0)
 		w.nodes[0].plantHolder(mutex, 100*time.Second)
@@ -317,7 +317,7 @@ func TestOwnedLockSurvivesTheLossOfAMinority(t *testing.T) {
 		w.check(errorOf(p.owned().Renew(w.ctx, "alice", time.Minute)))
 
 		// With a second node gone, the other two disagree, and only the missing one could tell.
-		w.nodes[1].crash(sim.KeepAll)
+		w.nodes[1].Crash(sim.KeepAll)
 		w.wantError(errorOf(p.owned().Get(w.ctx)), errNode)
 		w.nodes[0].do("DEL", "m")
 		w.wantOwner(record)

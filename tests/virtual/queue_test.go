@@ -407,7 +407,7 @@ func TestWaitersRideOutAnOutage(t *testing.T) {
 		lease := w.lock(k.lock(w.newProcess()))
 		queue := w.waitInNewProcesses(3, k.rival, redlatch.Options{})
 
-		w.eachNode(func(n *node) { n.crash(sim.KeepAll) })
+		w.eachNode(func(n *node) { n.Crash(sim.KeepAll) })
 		time.Sleep(2 * (maxPoll + timeout)) // long enough for the queue entries to expire
 		w.eachNode(func(n *node) { n.Restart(time.Second) })
 		time.Sleep(4 * time.Second)
@@ -422,7 +422,7 @@ func TestWaitersCanceledDuringAnOutageLeaveTheQueueAfterIt(t *testing.T) {
 	runOn1And3(t, func(w *world) {
 		w.eachNode(func(n *node) { n.plantHolder(mutex, time.Minute) })
 		queue := w.waitInNewProcesses(3, mutex.lock, rarelyPolls)
-		w.eachNode(func(n *node) { n.crash(sim.KeepAll) })
+		w.eachNode(func(n *node) { n.Crash(sim.KeepAll) })
 		for _, wt := range queue {
 			wt.cancel()
 		}
@@ -468,7 +468,7 @@ func TestWaiterRetriesWhenItsSubscriptionBreaks(t *testing.T) {
 	run(t, 1, func(w *world) {
 		lease := w.lock(w.newProcess().mutex())
 		next := w.wait(w.newProcessWith(rarelyPolls).mutex())
-		disconnect := w.nodes[0].Deafen()
+		disconnect := w.nodes[0].StrandSubscriptions()
 		w.release(lease)
 		w.wantWaiting(next)
 
@@ -481,7 +481,7 @@ func TestLostNotificationCostsOnePoll(t *testing.T) {
 	runAllKinds(t, func(w *world, k kind) {
 		lease := w.lock(k.lock(w.newProcess()))
 		next := w.wait(k.rival(w.newProcessWith(redlatch.Options{MinBusyWait: maxPoll})))
-		w.eachNode(func(n *node) { n.Deafen() })
+		w.eachNode(func(n *node) { n.StrandSubscriptions() })
 
 		w.release(lease)
 		w.wantWaiting(next)
@@ -493,7 +493,7 @@ func TestSilentSubscriptionIsReplaced(t *testing.T) {
 	runOn1And3(t, func(w *world) {
 		lease, p := w.lock(w.newProcess().mutex()), w.newProcessWith(rarelyPolls)
 		next := w.wait(p.mutex())
-		w.eachNode(func(n *node) { n.Deafen() })
+		w.eachNode(func(n *node) { n.StrandSubscriptions() })
 
 		time.Sleep(3*tuning.HeartbeatInterval + time.Second)
 		w.release(lease)

@@ -17,8 +17,8 @@ import (
 )
 
 func (w *world) startTrouble(trouble sim.Fault) (end func()) {
-	w.eachNode(func(n *node) { n.Trouble(trouble) })
-	return func() { w.eachNode(func(n *node) { n.Relieve(trouble) }) }
+	w.eachNode(func(n *node) { n.StartRejecting(trouble) })
+	return func() { w.eachNode(func(n *node) { n.StopRejecting(trouble) }) }
 }
 
 func TestHoldersAndWaitersCarryOnWhenTheNodesAreFull(t *testing.T) {
@@ -55,7 +55,7 @@ func TestTTLCanBeChangedWhenTheNodesAreFull(t *testing.T) {
 // While one node is down, the others keep renewing the marks that tell them apart.
 func TestLeaseSurvivesFullNodesBesideADeadOne(t *testing.T) {
 	run(t, 3, func(w *world) {
-		w.nodes[2].crash(sim.KeepAll)
+		w.nodes[2].Crash(sim.KeepAll)
 		p := w.newProcess()
 		lease := w.lock(p.mutex())
 
@@ -72,9 +72,9 @@ func TestUnusableNodeCausesNoRetryStorm(t *testing.T) {
 		fail      func(*node)
 		perMinute int // calls to the unusable node that a lease may cost
 	}{
-		"full":    {func(n *node) { n.restartEmpty(); n.Trouble(sim.OutOfMemory) }, 15},
+		"full":    {func(n *node) { n.restartEmpty(); n.StartRejecting(sim.OutOfMemory) }, 15},
 		"guarded": {(*node).restartEmpty, 15},
-		"dead":    {func(n *node) { n.crash(sim.KeepAll) }, 15},
+		"dead":    {func(n *node) { n.Crash(sim.KeepAll) }, 15},
 
 		// Retransmissions are limited to MaxResendsInFlight per read timeout, however many leases there are.
 		"hung": {(*node).Pause, 20 + 60*tuning.MaxResendsInFlight/int(timeout/time.Second)},
@@ -113,7 +113,7 @@ func TestLeaseIsExtendedWhileItsSlotIsMigrated(t *testing.T) {
 				p := w.newProcessWith(redlatch.Options{RestartGuard: guard})
 				lease := w.lock(k.lock(p))
 
-				finishMigration := w.startTrouble(sim.SlotOpen)
+				finishMigration := w.startTrouble(sim.SlotMigrating)
 				time.Sleep(3*expiry + time.Second)
 				w.wantLive(lease)
 				wantEqual(w, "extensions per node", p.calls("extend"), 9*len(w.nodes))
@@ -168,7 +168,7 @@ func TestGuardAppliesToAWaiterWhoseTurnHasCome(t *testing.T) {
 		time.Sleep(time.Minute)
 		lease := w.lock(k.lock(w.newGuardedProcess(guard)))
 		next := w.wait(k.rival(w.newGuardedProcess(guard)))
-		w.nodes[0].crash(sim.KeepAll)
+		w.nodes[0].Crash(sim.KeepAll)
 		w.nodes[0].Restart(0)
 
 		w.release(lease)

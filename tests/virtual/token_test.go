@@ -77,14 +77,14 @@ func TestTokenIsStoredOnAMajorityBeforeLockReturns(t *testing.T) {
 	runKinds(t, []kind{mutex, writer}, func(w *world, k kind) {
 		w.longestTTL = 2 * time.Hour
 		w.nodes[0].Step(time.Hour)
-		w.nodes[2].crash(sim.KeepAll)
+		w.nodes[2].Crash(sim.KeepAll)
 
 		lease, err := k.lock(w.newProcess()).Lock(w.ctx)
 		w.check(err)
 		w.wantTokenOnMajority(k, lease.Token())
 		w.release(lease)
 
-		w.nodes[0].crash(sim.KeepAll)
+		w.nodes[0].Crash(sim.KeepAll)
 		w.nodes[2].Restart(0)
 		time.Sleep(10 * time.Minute) // much longer than the retention, but the other clocks have not caught up
 		w.nextToken(k.lock(w.newProcess()), lease.Token())
@@ -94,7 +94,7 @@ func TestTokenIsStoredOnAMajorityBeforeLockReturns(t *testing.T) {
 func TestLockFailsIfItsTokenCannotBeStored(t *testing.T) {
 	run(t, 3, func(w *world) {
 		w.nodes[0].Step(time.Minute)
-		w.nodes[2].crash(sim.KeepAll)
+		w.nodes[2].Crash(sim.KeepAll)
 		p := w.newProcess()
 		p.conns[1].inject("extend", always, failWith(errRefused))
 

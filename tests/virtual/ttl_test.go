@@ -385,7 +385,7 @@ func TestOverdueHolderKeepsTheLockForOneExpiryBesideAHungNode(t *testing.T) {
 			w.wantFree(p.mutex())
 			w.nodes[2].Pause()
 			if dies {
-				time.AfterFunc(2*time.Second, func() { w.nodes[2].crash(sim.KeepAll) })
+				time.AfterFunc(2*time.Second, func() { w.nodes[2].Crash(sim.KeepAll) })
 			}
 
 			start := time.Now()

@@ -165,15 +165,8 @@ func (n *node) lockKeys() []string {
 	return slices.DeleteFunc(n.Keys(), func(key string) bool { return strings.Contains(key, "redlatch:mark:") })
 }
 
-// crash stops the node until Restart is called.
-func (n *node) crash(keep sim.Keep) {
-	if err := n.Crash(keep); err != nil {
-		n.w.Errorf("node %d: %v", n.Index, err)
-	}
-}
-
 func (n *node) restartEmpty() {
-	n.crash(sim.KeepNone)
+	n.Crash(sim.KeepNone)
 	n.Restart(0)
 }
 
@@ -216,7 +209,7 @@ func (w *world) newProcessOn(adapt adapter, opts redlatch.Options) *process {
 	p := &process{machine: w.cluster.AddClient(), w: w}
 
 	// Like go-redis with its default settings, the client ignores contexts.
-	p.machine.HonoursCtx, p.machine.ReadTimeout = false, readTimeout
+	p.machine.HonorsContext, p.machine.ReadTimeout = false, readTimeout
 	for _, n := range w.nodes {
 		p.conns = append(p.conns, &conn{link: p.machine.Link(n.Index), node: n, released: map[string]bool{}})
 	}

@@ -37,7 +37,7 @@ func OppositeOrders(t *testing.T, s *Site, connect func() *redlatch.Provider, pa
 	const callers, rounds = 6, 3
 	h := checker.NewHistory()
 	ask := func(who string) *checker.Attempt {
-		return h.Ask(checker.Request{Name: "all", Client: who, Kind: checker.Exclusive})
+		return h.Begin(checker.Request{Name: "all", Client: who, Kind: checker.Exclusive})
 	}
 	locks := func() (ls []redlatch.Locker) {
 		p := connect()

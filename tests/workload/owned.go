@@ -1,0 +1,141 @@
+package workload
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/redlatch/redlatch"
+	"github.com/redlatch/redlatch/core"
+	"github.com/redlatch/redlatch/internal/backoff"
+	"github.com/redlatch/redlatch/owned"
+)
+
+// An ownership is a worker's use of an owned lock. The owner is the worker's name, so owners repeat.
+type ownership struct {
+	*worker
+	acquisition *acquisition
+	data        string
+	revoked     bool // the lock stays taken until it is released, even if the record says that it expires sooner
+}
+
+// useOwnedLock acquires an owned lock that has the name of a mutex. It then renews, reads and releases the lock
+// through other clients, or leaves it to expire.
+func (w *worker) useOwnedLock(ctx context.Context) {
+	a := w.begin(w.randomLock(mutex))
+	o := &ownership{worker: w, acquisition: a, data: fmt.Sprint("acquisition ", a.ID)}
+	if !o.acquire(ctx) {
+		a.gaveUp()
+		return
+	}
+
+	for steps := w.rng.IntN(4); steps > 0 && !o.revoked; steps-- {
+		backoff.Sleep(ctx, w.upTo(w.phase.Load().MaxHold/4))
+		if w.oneIn(3) {
+			o.get(ctx)
+		} else {
+			w.impatiently(ctx, o.renew)
+		}
+	}
+
+	a.Wrote = time.Now()
+	if w.oneIn(8) && !o.revoked {
+		a.publish()
+		return
+	}
+	w.impatiently(context.WithoutCancel(ctx), o.release)
+}
+
+func (o *ownership) acquire(ctx context.Context) bool {
+	a, p := o.acquisition, o.acquisition.lock.provider
+	c := o.newCall(ctx, "owned Acquire "+a.Name, p)
+	ttl := o.between(o.config.Options.Expiry/4, o.config.MaxTTL())
+	record, err := owned.New(p.Client(), a.lock.Name()).Acquire(ctx, o.name, ttl, []byte(o.data))
+	c.checkError(err, redlatch.ErrNotAcquired, redlatch.ErrLost)
+
+	var held *owned.HeldError
+	if errors.As(err, &held) && held.SameOwner != (held.Holder.Owner == o.name) {
+		c.violated(RuleAPI, "SameOwner is %t, but the holder is %q", held.SameOwner, held.Holder.Owner)
+	}
+	if err != nil {
+		return false
+	}
+
+	a.Granted, a.Token, a.ValidUntil = time.Now(), record.Token, record.ValidUntil
+	a.publish()
+	o.count(CountGrants)
+	return true
+}
+
+// throughPeer returns the lock as a random client of this process sees it.
+func (o *ownership) throughPeer(ctx context.Context, method string) (*owned.Lock, *call) {
+	peers := slices.DeleteFunc(o.runningClients(), func(c *Client) bool { return c.Database != o.client.Database })
+	peer := o.client
+	if len(peers) > 0 {
+		peer = peers[o.rng.IntN(len(peers))]
+	}
+
+	a, p := o.acquisition, peer.provider.Load()
+	return owned.New(p.Client(), a.lock.Name()), o.newCall(ctx, "owned "+method+" "+a.Name, p)
+}
+
+// checkResult checks the result of a call that has just returned. While the lock is valid, the call must find it.
+func (o *ownership) checkResult(c *call, record owned.Record, err error) {
+	c.checkError(err, owned.ErrNotLocked, redlatch.ErrNotAcquired)
+	if !time.Now().Before(o.acquisition.ValidUntil) || o.config.LosesData {
+		return
+	}
+
+	isOwn := record.Owner == o.name && record.Token == o.acquisition.Token && string(record.Data) == o.data
+	if isGone(err) || (err == nil && !isOwn) {
+		c.violated(RuleAPI, "the lock is still valid, but the result is %+v, %v", record, err)
+	}
+}
+
+func isGone(err error) bool {
+	return errors.Is(err, owned.ErrNotLocked) || errors.Is(err, redlatch.ErrNotAcquired)
+}
+
+func (o *ownership) get(ctx context.Context) {
+	lock, c := o.throughPeer(ctx, "Get")
+	record, err := lock.Get(ctx)
+	o.checkResult(c, record, err)
+}
+
+func (o *ownership) renew(ctx context.Context) {
+	// A shorter TTL may take effect even if the call fails.
+	a, ttl := o.acquisition, o.randomTTL()
+	if until := time.Now().Add(core.Validity(ttl)); until.Before(a.ValidUntil) {
+		a.ValidUntil = until
+		a.publish()
+	}
+
+	lock, c := o.throughPeer(ctx, "Renew")
+	record, err := lock.Renew(ctx, o.name, ttl)
+	if o.revoked = errors.Is(err, owned.ErrNotLocked) && c.phase.has(Revocations); o.revoked {
+		return
+	}
+	o.checkResult(c, record, err)
+
+	if err == nil && time.Now().Before(a.ValidUntil) {
+		a.ValidUntil = record.ValidUntil
+		a.publish()
+		o.count(countOwnedRenewals)
+	}
+}
+
+func (o *ownership) release(ctx context.Context) {
+	a := o.acquisition
+	a.Released = time.Now()
+	a.publish()
+
+	lock, c := o.throughPeer(ctx, "Release")
+	err := lock.Release(ctx, o.name)
+	if err == nil {
+		o.count(countOwnedReleases)
+		return
+	}
+	o.checkResult(c, owned.Record{}, err)
+}

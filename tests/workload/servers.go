@@ -1,0 +1,112 @@
+package workload
+
+import (
+	"context"
+	"fmt"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/redlatch/redlatch/internal/backoff"
+	"github.com/redlatch/redlatch/internal/tuning"
+)
+
+// KeyRole says what a key on a node is for.
+type KeyRole int
+
+const (
+	HoldersKey KeyRole = iota
+	StateKey           // has the last fencing token
+	QueueKey           // either of the two keys that hold the waiters
+	SlotsKey           // of a semaphore
+	OwnerKey           // of an owned lock
+	MarkKey            // tells a client's nodes apart
+)
+
+// RoleOf returns the role of one of the keys that the workload creates.
+func RoleOf(key string) KeyRole {
+	if strings.Contains(key, "redlatch:mark:") {
+		return MarkKey
+	}
+	switch key[strings.LastIndexAny(key, ":|")+1:] {
+	case "state":
+		return StateKey
+	case "queue", "waiters":
+		return QueueKey
+	case "slots":
+		return SlotsKey
+	case "owner":
+		return OwnerKey
+	default:
+		return HoldersKey
+	}
+}
+
+// MaxKeyTTL returns the longest TTL that a key may have, provided that all clocks agree.
+func (c *Config) MaxKeyTTL(role KeyRole) time.Duration {
+	const rounding = 10 * time.Millisecond
+	switch role {
+	case MarkKey:
+		return tuning.MarkTTL
+	case QueueKey:
+		return c.Options.MaxBusyWait + c.Options.Timeout
+	case StateKey:
+		return c.MaxTTL() + c.Options.TokenRetention + time.Second // a token may be that far ahead of the clock
+	default:
+		return max(c.MaxTTL(), c.Options.Timeout) + rounding // a waiter's reservation lasts for up to Timeout
+	}
+}
+
+// A CommandFunc runs a command on one server.
+type CommandFunc func(args ...string) (any, error)
+
+// CheckKeys reports each key on a server that would outlive its purpose. If the clients have stopped, there must
+// also be no holders and waiters.
+func (c *Config) CheckKeys(emit func(Event), stopped bool, command CommandFunc) {
+	reply, err := command("KEYS", "*")
+	keys, ok := reply.([]any)
+	if !ok {
+		emit(NewViolation(RuleAvailability, "KEYS returned %v, %v", reply, err))
+	}
+
+	for _, key := range keys {
+		const noExpiry = -time.Millisecond
+		reply, _ := command("PTTL", key.(string))
+		millis, _ := strconv.Atoi(fmt.Sprint(reply))
+		ttl, role := time.Duration(millis)*time.Millisecond, RoleOf(key.(string))
+
+		switch limit := c.MaxKeyTTL(role); {
+		case ttl == noExpiry:
+			emit(NewViolation(RuleLeftovers, "the key %q has no TTL", key))
+		case ttl > limit:
+			emit(NewViolation(RuleLeftovers, "the key %q has a TTL of %v, but should have at most %v", key, ttl, limit))
+		case stopped && ttl > 0 && (role == HoldersKey || role == QueueKey):
+			emit(NewViolation(RuleAvailability, "the clients have stopped, but the key %q remains for %v", key, ttl))
+		}
+	}
+}
+
+// WatchForStalls pings the servers until the returned function is called. That function returns the longest delay
+// that was seen, in the pings or in the pauses between them. It tells a test whether the machine was too busy.
+func WatchForStalls(servers ...CommandFunc) (stop func() (longest time.Duration)) {
+	const interval = 20 * time.Millisecond
+	ctx, cancel := context.WithCancel(context.Background())
+	result := make(chan time.Duration)
+
+	go func() {
+		var longest time.Duration
+		for start := time.Now(); ctx.Err() == nil; start = time.Now() {
+			backoff.Sleep(ctx, interval)
+			for _, command := range servers {
+				_, _ = command("PING")
+			}
+			longest = max(longest, time.Since(start)-interval)
+		}
+		result <- longest
+	}()
+
+	return func() time.Duration {
+		cancel()
+		return <-result
+	}
+}
