@@ -112,11 +112,13 @@ func unwrapScriptError(reply string) string {
 // HasCode reports whether err wraps an error reply with the given code.
 func HasCode(err error, code string) bool { return strings.HasPrefix(Reply(err), code+" ") }
 
-// Rejected reports whether err shows that the server did not run the call: either the client could
-// not connect, or the server itself answered with an error.
+// Rejected reports whether err shows that the call wrote nothing: either the client could not connect, or
+// the server refused the call.
 func Rejected(err error) bool {
 	if reply := Reply(err); reply != "" {
-		return !describesNetworkFailure(reply)
+		// A full or read-only server stops a script at its first write. An ACL can stop it at any point.
+		stoppedMidway := strings.Contains(err.Error(), "@user_script") && Classify(err) != Transient
+		return !stoppedMidway && !describesNetworkFailure(reply)
 	}
 	var opErr *net.OpError
 	return errors.As(err, &opErr) && opErr.Op == "dial"

@@ -78,6 +78,8 @@ func TestPredicates(t *testing.T) {
 		{err: io.ErrUnexpectedEOF, broken: true},
 		{err: context.DeadlineExceeded},
 		{err: errors.New("OOM command not allowed"), rejected: true},
+		{err: errors.New("OOM command not allowed, on @user_script:7."), rejected: true},
+		{err: errors.New("ERR ACL failure in script: no permissions, on @user_script:9.")},
 		{err: errors.New("TRYAGAIN Multiple keys request"), rejected: true, migrating: true},
 		{err: errors.New("ERR Connection timed out")}, // the proxy may have passed the call on
 	} {
