@@ -263,7 +263,15 @@ type extension struct {
 	failures    int
 }
 
-func (e *extension) send() { e.node.send(extensionLane, &e.call) }
+func (e *extension) isAutomatic() bool { return !e.call.deadline.IsZero() }
+
+func (e *extension) send() {
+	if e.isAutomatic() {
+		e.node.send(renewalLane, &e.call)
+	} else {
+		e.node.send(extensionLane, &e.call)
+	}
+}
 
 func (e *extension) completed(r result) {
 	a := e.acquisition
@@ -278,8 +286,7 @@ func (e *extension) completed(r result) {
 		a.Emit(observe.ExtensionFailed, reply)
 	}
 
-	isAutomatic := !e.call.deadline.IsZero()
-	if reply.Status != Failed || !isAutomatic {
+	if reply.Status != Failed || !e.isAutomatic() {
 		e.replies <- reply
 		return
 	}

@@ -183,6 +183,24 @@ func TestConfirm(t *testing.T) {
 	})
 }
 
+func TestConfirmTimesOutBehindAutomaticExtensions(t *testing.T) {
+	fake.Run(t, func(t *testing.T) {
+		node := fake.NewNode()
+		node.On("extend", fake.Hang)
+		mutex := newMutex(t, nil, node) // the fake node grants it to everyone
+		var lease *core.Lease
+		for range 20 { // more extensions than there are batches in flight
+			lease = fake.Lock(t, mutex)
+			fake.Sleep(ms)
+		}
+		fake.Sleep(11 * time.Second)
+
+		start := time.Now()
+		want.ErrorIs(t, lease.Confirm(t.Context()), core.ErrTimeout)
+		want.Equal(t, "duration of Confirm", time.Since(start), 3*time.Second)
+	})
+}
+
 func TestOvertakenExtensionDoesNotShortenTheLease(t *testing.T) {
 	fake.Run(t, func(t *testing.T) {
 		node := fake.NewNode()

@@ -39,8 +39,9 @@ type result struct {
 type lane int
 
 const (
-	requestLane lane = iota
-	extensionLane
+	requestLane   lane = iota // acquisitions, releases and everything else
+	extensionLane             // extensions that a caller waits for, for at most Options.Timeout
+	renewalLane               // automatic extensions, which wait for as long as their leases last
 )
 
 // A route identifies a batcher. Each server of a cluster has its own, so that a hung server delays
