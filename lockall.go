@@ -19,7 +19,8 @@ import (
 // too, to release the other members. Its Token is 0; the members, which [core.Lease.Members] returns, have
 // the tokens.
 //
-// A mutex, or one side of a reader-writer lock, may be listed more than once. LockAll returns:
+// A mutex, or one side of a reader-writer lock, may be listed more than once unless it has a hold time.
+// LockAll returns:
 //
 //   - [ErrInvalid] if a semaphore is listed twice, if both sides of a reader-writer lock are listed, or if
 //     two Lockers have the same name and might or might not be the same lock;
@@ -198,8 +199,15 @@ func checkDuplicate(a, b *member) error {
 		return errors.New("but are not known to be the same lock")
 	case a.lockType() == "semaphore":
 		return errors.New("and two callers could each hold one permit and wait for the other; use LockerN")
+	case anyLayer(a.Locker, isHoldLimit) || anyLayer(b.Locker, isHoldLimit):
+		return errors.New("and one has a hold time; list the lock only once")
 	case a.resource.Spec().Mode != b.resource.Spec().Mode:
 		return errors.New("but a lock cannot be held for reading and writing at once")
 	}
 	return nil
+}
+
+func isHoldLimit(l Locker) bool {
+	_, ok := l.(holdLimit)
+	return ok
 }

@@ -146,6 +146,7 @@ func TestLockAllRejectsAmbiguousLists(t *testing.T) {
 	for message, lockers := range map[string][]redlatch.Locker{
 		"no locks were given":         nil,
 		"lock 1 is nil":               {locks.Mutex("m"), redlatch.Within((*redlatch.Mutex)(nil), 0)},
+		"one has a hold time":         {locks.Mutex("m"), redlatch.HoldAtLeast(locks.Mutex("m"), time.Hour)},
 		"use LockerN":                 {s.Locker(), s.Locker()},
 		"reading and writing at once": {locks.RWMutex("m"), locks.RWMutex("m").RLocker()},
 		`"m", but are not known`:      {locks.Mutex("m"), others.Mutex("m")},
