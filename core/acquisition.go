@@ -123,21 +123,25 @@ func (a *Acquisition) Acquire(req AcquireRequest) <-chan Reply {
 	return replies
 }
 
-// acquireArgsLocked returns the arguments of lua/acquire.lua. Each costs the server about as much as
-// half a command, so those at the end are left out when they have their default values.
+// acquireArgsLocked returns the arguments of lua/acquire.lua.
 func (a *Acquisition) acquireArgsLocked(req AcquireRequest) []string {
 	r := a.resource
-	const required = 5
-	args := []string{a.id, r.spec.Mode, r.timing.ttlArg, r.timing.stateTTLArg, strconv.Itoa(req.Tokens), "", "0", "0", "0"}
+	var entry string
 	if req.Wait {
-		args[5] = a.queueEntryLocked()
+		entry = a.queueEntryLocked()
 	}
+	var proposedToken int64
 	if len(r.nodes) > 1 && req.Tokens > 0 {
-		args[6] = formatInt(r.client.now().wall / int64(time.Microsecond))
+		proposedToken = r.client.now().wall / int64(time.Microsecond)
 	}
-	args[7] = formatInt(req.Ticket)
-	args[8] = formatMillis(r.client.opts.RestartGuard)
 
+	args := []string{
+		a.id, r.spec.Mode, r.timing.ttlArg, r.timing.stateTTLArg, strconv.Itoa(req.Tokens),
+		entry, formatInt(proposedToken), formatInt(req.Ticket), formatMillis(r.client.opts.RestartGuard),
+	}
+
+	// Each argument costs the server about half as much as a command, so trailing defaults are left out.
+	const required = 5
 	for len(args) > required && (args[len(args)-1] == "0" || args[len(args)-1] == "") {
 		args = args[:len(args)-1]
 	}

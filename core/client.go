@@ -130,7 +130,8 @@ func (c *Client) Options() Options {
 
 // Shutdown closes the client gracefully. New calls fail with [ErrClosed] and waiting calls return it,
 // but leases stay valid until their holders release them. When the last lease has ended, Shutdown
-// calls [Client.Close].
+// calls [Client.Close]. It also waits for a lease whose fixed TTL is left to run out, because it cannot
+// tell that lease from one that is in use.
 //
 // If ctx ends first, Shutdown returns its error and leaves the remaining leases alive. Call Close to
 // end them.

@@ -160,9 +160,14 @@ func (d *delegate) blocked(reason error) {
 	}
 
 	q.reason = reason
-	migrating := failure.Any(reason, func(e *NodeError) bool { return failure.SlotMigrating(e.Err) })
-	hopeless := !failure.Any(reason, (*NodeError).Temporary) && isHopeless(reason)
-	q.failCallersLocked(reason, func(c *caller) bool { return hopeless || (!c.contended && !migrating) })
+	switch {
+	case isHopeless(reason) && !failure.Any(reason, (*NodeError).Temporary):
+		q.failCallersLocked(reason, func(*caller) bool { return true })
+	case failure.Any(reason, func(e *NodeError) bool { return failure.SlotMigrating(e.Err) }):
+		// The cluster is healthy, and will serve the lock again shortly.
+	default:
+		q.failCallersLocked(reason, func(c *caller) bool { return !c.contended })
+	}
 }
 
 // reportPositionLocked emits an event if the caller at the front of the queue has moved in the nodes' queues.

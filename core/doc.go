@@ -25,4 +25,7 @@
 // A call of Lock passes through resource.go, localqueue.go, delegate.go, the algorithm,
 // acquisition.go, node.go, batcher.go and batch.go to lua/acquire.lua. Then held.go keeps the lock
 // alive, and release.go ends it.
+//
+// Mutexes are locked in this order: heldLock.mu, then any of Client.mu, Acquisition.mu and Lease.mu, and
+// last those of the notifier, the nodes and the batchers. The result of a call is delivered with none held.
 package core
