@@ -55,9 +55,13 @@ type Options struct {
 	TokenRetention time.Duration
 
 	// MinReplicas is how many replicas of a node must acknowledge a grant or an extension before it
-	// counts. It keeps an orderly failover from granting a lock twice, and costs a round trip to the
-	// replicas. If too few acknowledge within a quarter of Timeout, the call fails with a
-	// [NodeError]. The adapter must be a [ReplicaWaiter]. The default is 0: do not wait.
+	// counts. That costs a round trip to the replicas. If too few acknowledge within a quarter of
+	// Timeout, the call fails with a [NodeError]. The adapter must be a [ReplicaWaiter]. The default is
+	// 0: do not wait.
+	//
+	// A failover can grant a lock twice unless the promoted replica has acknowledged it, so only the
+	// number of all replicas rules that out. In return, nothing is granted or extended while any of
+	// the servers is down, or after a failover until the old primary has become a replica.
 	MinReplicas int
 
 	// KeyPrefix is prepended to each lock's name to form its Redis key. The default is none.
