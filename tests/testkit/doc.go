@@ -1,3 +1,2 @@
-// Package testkit has the helpers that several test packages share and that need no Redis server. Those that do
-// are in package clients.
+// Package testkit has the helpers that several test packages share.
 package testkit
