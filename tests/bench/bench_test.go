@@ -55,6 +55,10 @@ func TestGapsAreMeasuredForEveryLibraryThatWaits(t *testing.T) {
 func TestFencingRejectsTheWritesOfAHolderWhoseKeyWasLost(t *testing.T) {
 	b := startBench(t)
 	lost := trial{subject: subject{redlatchGoRedis, 15 * time.Second}, fault: keyLost, addr: b.oneNode()[0]}
+	defer lost.close()
+	if err := lost.launch(t.Context()); err != nil {
+		t.Fatal(err)
+	}
 	o, err := lost.run(t.Context())
 	if err != nil || o.staleWrites == 0 || o.fencedWrites != o.staleWrites {
 		t.Errorf("outcome = %+v, %v; want stale writes, all of them rejected", o, err)

@@ -65,8 +65,8 @@ func (b *bench) faultTable(ctx context.Context, subjects []subject) string {
 		b.recordFailure(err)
 	}
 
+	// Launching processes takes enough CPU to disturb a holder, so no trial runs until all are ready.
 	var trials []*trial
-	var wg sync.WaitGroup
 	for _, f := range allFaults {
 		for _, s := range subjects {
 			for i := range trialsPerFault {
@@ -74,10 +74,19 @@ func (b *bench) faultTable(ctx context.Context, subjects []subject) string {
 				delay := s.ttl / 2 * time.Duration(2*i+1) / (2 * trialsPerFault)
 				t := &trial{subject: s, fault: f, delay: delay, addr: b.oneNode()[0]}
 				trials = append(trials, t)
-				wg.Go(func() { t.outcome, t.err = t.run(ctx) })
-				time.Sleep(50 * time.Millisecond) // starting many processes at once would stall the holders
+				t.err = t.launch(ctx)
 			}
 		}
+	}
+
+	var wg sync.WaitGroup
+	for _, t := range trials {
+		wg.Go(func() {
+			defer t.close()
+			if t.err == nil {
+				t.outcome, t.err = t.run(ctx)
+			}
+		})
 	}
 	wg.Wait()
 
@@ -121,6 +130,11 @@ type trial struct {
 	delay time.Duration // from when the successor starts waiting until the fault
 	addr  string
 
+	// These are set by launch.
+	name              string
+	link              *proxy.Proxy // between the holder and the server
+	holder, successor *worker
+
 	outcome outcome
 	err     error
 }
@@ -151,30 +165,40 @@ func judge(faultAt timestamp, holderWrites []write, successor write) outcome {
 	return o
 }
 
+// launch creates the trial's proxy and workers. The caller must call close, even after an error.
+func (t *trial) launch(ctx context.Context) (err error) {
+	t.name = rand.Text()
+	if t.link, err = proxy.Start(t.addr); err != nil {
+		return err
+	}
+	j := job{Task: "write", Contender: t.contender, TTL: t.ttl, Name: t.name, Addrs: []string{t.link.Addr()}}
+	if t.holder, err = newWorker(ctx, j); err != nil {
+		return err
+	}
+	j.Addrs = []string{t.addr}
+	t.successor, err = newWorker(ctx, j)
+	return err
+}
+
+func (t *trial) close() {
+	for _, w := range []*worker{t.holder, t.successor} {
+		if w != nil {
+			w.stop()
+		}
+	}
+	if t.link != nil {
+		t.link.Close()
+	}
+}
+
 func (t *trial) run(ctx context.Context) (outcome, error) {
+	holder, successor := t.holder, t.successor
 	ctx, cancel := context.WithTimeout(ctx, 3*t.ttl+maxTurnOverhead)
 	defer cancel()
-
-	link, err := proxy.Start(t.addr)
-	if err != nil {
-		return outcome{}, err
-	}
-	defer link.Close()
-
-	name := rand.Text()
-	j := job{Task: "write", Contender: t.contender, TTL: t.ttl, Name: name, Addrs: []string{link.Addr()}}
-	holder, err := newWorker(ctx, j)
-	if err != nil {
-		return outcome{}, err
-	}
-	defer holder.stop()
-
-	j.Addrs = []string{t.addr}
-	successor, err := newWorker(ctx, j)
-	if err != nil {
-		return outcome{}, err
-	}
-	defer successor.stop()
+	context.AfterFunc(ctx, func() { // unblocks the calls of receive
+		holder.kill()
+		successor.kill()
+	})
 
 	if err := errors.Join(holder.start(), holder.receive(new(write)), successor.start()); err != nil {
 		return outcome{}, fmt.Errorf("waiting for the holder: %w", err)
@@ -184,7 +208,7 @@ func (t *trial) run(ctx context.Context) (outcome, error) {
 
 	time.Sleep(t.delay)
 	faultAt := now()
-	if err := t.inject(ctx, holder, link, name); err != nil {
+	if err := t.inject(ctx); err != nil {
 		return outcome{}, err
 	}
 	var successorWrite write
@@ -204,18 +228,18 @@ func (t *trial) run(ctx context.Context) (outcome, error) {
 	return judge(faultAt, <-holderWrites, successorWrite), ctx.Err()
 }
 
-func (t *trial) inject(ctx context.Context, holder *worker, link *proxy.Proxy, name string) error {
+func (t *trial) inject(ctx context.Context) error {
 	switch t.fault {
 	case killed:
-		return holder.cmd.Process.Kill()
+		return t.holder.cmd.Process.Kill()
 	case paused:
-		return holder.cmd.Process.Signal(syscall.SIGSTOP)
+		return t.holder.cmd.Process.Signal(syscall.SIGSTOP)
 	case partitioned:
-		link.Stall(proxy.Both)
+		t.link.Stall(proxy.Both)
 		return nil
 	default:
 		const deleteMatching = `return redis.call('DEL', unpack(redis.call('KEYS', ARGV[1])))`
-		_, err := resp.Do(ctx, t.addr, "EVAL", deleteMatching, "0", "*"+name+"*")
+		_, err := resp.Do(ctx, t.addr, "EVAL", deleteMatching, "0", "*"+t.name+"*")
 		return err
 	}
 }

@@ -138,8 +138,10 @@ func (w *worker) receive(value any) error {
 	return nil
 }
 
+func (w *worker) kill() { _ = w.cmd.Process.Kill() }
+
 func (w *worker) stop() {
-	_ = w.cmd.Process.Kill()
+	w.kill()
 	_ = w.cmd.Wait()
 }
 
