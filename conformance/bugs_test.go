@@ -382,6 +382,7 @@ func dropsRepliesIfWaitFails(a *adapter) {
 func isReadyAtOnce(a *adapter) {
 	a.subscribe = func(ctx context.Context, channel string, ready func(), deliver func(string)) error {
 		ready()
+		time.Sleep(time.Second) // longer than a busy machine may keep the case from running
 		return a.correct.Subscribe(ctx, channel, func() {}, deliver)
 	}
 }

@@ -167,6 +167,7 @@ func testHungMinority(e *env) {
 	for _, p := range []*process{us, them} {
 		e.warmUp(p.Mutex("mutex"))
 		p.proxies[0].Stall(proxy.Both)
+		defer p.proxies[0].Resume()
 	}
 	before := us.stats().Requests
 
@@ -247,6 +248,7 @@ func testSilentSubscription(e *env) {
 	e.waitFor("the waiter to subscribe", func() bool { return waiter.count(observe.Subscribed) > 0 })
 
 	p := waiter.proxies[0]
+	defer p.Cut() // lets the client close quickly
 	if p.ForgetMatching("\nSUBSCRIBE\r")+p.ForgetMatching("\nsubscribe\r") == 0 {
 		e.Fatal("no connection has carried SUBSCRIBE")
 	}
@@ -260,16 +262,24 @@ func testSilentSubscription(e *env) {
 // when it is due for extension, so it is enough to show that an extension succeeds within that time.
 func testDroppedConnections(e *env) {
 	const expiry = 20 * time.Second
-	us := e.newProxiedProcess(redlatch.Options{Expiry: expiry, ExtensionCadence: 100 * time.Millisecond})
-	lease := e.lock(us.Mutex("mutex"))
+	const defaultTimeout = 3 * time.Second // it limits the time between retransmissions
+	us := e.newProxiedProcess(redlatch.Options{
+		Expiry: expiry, ExtensionCadence: 100 * time.Millisecond, Timeout: defaultTimeout,
+	})
+	var lease *redlatch.Lease
+	e.eventually(nil, "locking", func() (err error) { // a busy machine may exceed that timeout
+		lease, err = us.Mutex("mutex").Lock(e.ctx)
+		return err
+	})
 	e.fillPools(us)
 
 	us.onEachProxy(func(p *proxy.Proxy) { p.Forget() })
 	droppedAt := time.Now()
+	defer us.onEachProxy(func(p *proxy.Proxy) { p.Cut() }) // lets the clients close quickly
+
 	e.waitFor("an extension after the connections were dropped", func() bool {
 		e.must(context.Cause(lease.Context()), "the lease")
 		return lease.ValidUntil().After(droppedAt.Add(expiry)) // only a later request can achieve this
 	})
 	e.wantHeld(e.newProcess(redlatch.Options{}).Mutex("mutex"))
-	us.onEachProxy(func(p *proxy.Proxy) { p.Cut() }) // lets the clients close quickly
 }

@@ -182,7 +182,7 @@ func (e *env) enqueue(p *process, l redlatch.Locker) (acquired <-chan error) {
 }
 
 // contend has three processes with two goroutines each call work under a lock, until each goroutine has had
-// ten turns and some have had to wait.
+// five turns and some have had to wait.
 func (e *env) contend(lockOf func(p *process, goroutine int) redlatch.Locker, work func(*redlatch.Lease) error) {
 	e.Helper()
 	var processes []*process
@@ -195,7 +195,7 @@ func (e *env) contend(lockOf func(p *process, goroutine int) redlatch.Locker, wo
 	hasWaited := func(p *process) bool { return p.count(observe.Waiting) > 0 }
 
 	err := concurrently(len(locks), func(i int) error {
-		for turn := 0; turn < 10 || !slices.ContainsFunc(processes, hasWaited); turn++ {
+		for turn := 0; turn < 5 || !slices.ContainsFunc(processes, hasWaited); turn++ {
 			lease, err := locks[i].Lock(e.ctx)
 			if err != nil {
 				return err

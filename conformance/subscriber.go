@@ -30,7 +30,7 @@ var subscriberCases = []testCase{
 
 // A subscription is a call of Subscribe in progress.
 type subscription struct {
-	ready    chan struct{} // receives a value for each call of ready
+	ready    chan time.Time // when ready was called
 	messages chan string
 	ended    <-chan error
 	cancel   context.CancelFunc
@@ -47,12 +47,14 @@ func (e *env) startSubscription(s core.Scripter, channel string) *subscription {
 	e.t.Cleanup(cancel)
 
 	const capacity = 1000 // more than any case reads
-	sub := &subscription{ready: make(chan struct{}, capacity), messages: make(chan string, capacity), cancel: cancel}
+	sub := &subscription{cancel: cancel}
+	sub.ready, sub.messages = make(chan time.Time, capacity), make(chan string, capacity)
+
 	var wasReady atomic.Bool
 	ready := func() {
 		defer sub.enterCallback()()
 		wasReady.Store(true)
-		sub.ready <- struct{}{}
+		sub.ready <- time.Now()
 	}
 	deliver := func(message string) {
 		defer sub.enterCallback()()
@@ -121,12 +123,12 @@ func (e *env) publish(s core.Scripter, channel string, messages ...string) any {
 
 func testReadyAfterConfirmation(e *env) {
 	s, p := e.connectThroughProxy(e.addrs[0])
-	const latency = 200 * time.Millisecond
+	const latency = 500 * time.Millisecond
 	p.Delay(latency)
 	channel, publisher := e.key("channel"), e.connect()
 
+	unsentAt := time.Now() // SUBSCRIBE had not reached the proxy by this time
 	sub := e.startSubscription(s, channel)
-	var unsentAt time.Time // SUBSCRIBE had not reached the proxy by this time
 	e.waitFor("the client to send SUBSCRIBE", func() bool {
 		now := time.Now()
 		if p.Stats().Marked > 0 {
@@ -137,8 +139,7 @@ func testReadyAfterConfirmation(e *env) {
 	})
 	e.publish(publisher, channel, "early")
 
-	receive(e, "ready to be called", sub.ready)
-	if time.Since(unsentAt) < latency {
+	if readyAt := receive(e, "ready to be called", sub.ready); readyAt.Sub(unsentAt) < latency {
 		e.Error("ready was called before the server's confirmation could have arrived")
 	}
 	e.publish(publisher, channel, "after ready")

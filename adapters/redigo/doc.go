@@ -21,7 +21,7 @@
 //
 // # Connections that a gateway drops
 //
-// A NAT gateway or load balancer may drop idle connections without closing them. Extensions then try about
+// A NAT gateway or load balancer may drop idle connections without closing them. Extensions then try up to
 // five pooled connections per second, so a lease with the default Expiry is at risk if more than about 50 are
 // idle. Set IdleTimeout below the gateway's idle timeout. In addition:
 //
