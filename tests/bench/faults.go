@@ -87,6 +87,7 @@ func (b *bench) faultTable(ctx context.Context, subjects []subject) string {
 				t.outcome, t.err = t.run(ctx)
 			}
 		})
+		time.Sleep(100 * time.Millisecond) // avoids a burst of requests
 	}
 	wg.Wait()
 
@@ -257,7 +258,7 @@ func receiveWrites(w *worker) (writes []write) {
 
 // writeWhileHolding is the task that acquires the lock, and writes until it learns that the lock is lost.
 func writeWhileHolding(ctx context.Context, j job, lock lockFunc) error {
-	if err := waitForStart(); err != nil {
+	if err := errors.Join(lockAndRelease(ctx, lock, rand.Text()), waitForStart()); err != nil {
 		return err
 	}
 	held, err := lock(ctx, j.Name)
