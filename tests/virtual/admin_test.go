@@ -53,7 +53,8 @@ func TestInspectDescribesHoldersAndWaiters(t *testing.T) {
 	runAllKinds(t, func(w *world, k kind) {
 		operator := k.rival(w.newProcess())
 		state := w.inspect(operator)
-		wantEqual(w, "a free lock", fmt.Sprintln(state.Name, state.Held, state.Holders, state.Waiters, state.Nodes, state.Err),
+		wantEqual(w, "a free lock",
+			fmt.Sprintln(state.Name, state.Held, state.Holders, state.Waiters, state.Nodes, state.Err),
 			fmt.Sprintln("m false [] []", len(w.nodes), nil))
 		w.wantNoKeys()
 
@@ -67,13 +68,15 @@ func TestInspectDescribesHoldersAndWaiters(t *testing.T) {
 		state = w.inspect(operator)
 		wantEqual(w, "Held", state.Held, true)
 		wantEqual(w, "the waiters", labelsOf(state.Waiters), "zoe, adam")
-		wantEqual(w, "the last waiter shares", state.Waiters[1].Shared, k.name == reader.name || k.name == permit.name)
+		wantEqual(w, "the last waiter shares",
+			state.Waiters[1].Shared, k.name == reader.name || k.name == permit.name)
 		w.wantNear("the first waiter's Since", state.Waiters[0].Since, waitingSince)
 
 		got := state.Holders[0]
 		want := admin.Holder{
-			ID: w.nodes[0].holders(k)[0], Label: `b o b: 12 %s "ü"`, Shared: k.name == reader.name, Slot: lease.Slot(),
-			Token: lease.Token(), Since: got.Since, Until: got.Until, Nodes: len(w.nodes), HasQuorum: true,
+			ID: w.nodes[0].holders(k)[0], Label: `b o b: 12 %s "ü"`, Shared: k.name == reader.name,
+			Slot: lease.Slot(), Token: lease.Token(), Since: got.Since, Until: got.Until,
+			Nodes: len(w.nodes), HasQuorum: true,
 		}
 		if k.name == permit.name {
 			want.Token, want.Permits = 0, 1
@@ -95,7 +98,8 @@ func TestInspectListsEachHolderOfASemaphoreOnce(t *testing.T) {
 		w.release(first)
 
 		state := w.inspect(p.permits(1, 99)) // an operator need not know the limit
-		wantEqual(w, "the semaphore", fmt.Sprintln(state.Type, state.Limit, state.Nodes, len(state.Holders)), "semaphore 6 1 2\n")
+		wantEqual(w, "the semaphore",
+			fmt.Sprintln(state.Type, state.Limit, state.Nodes, len(state.Holders)), "semaphore 6 1 2\n")
 		a, b := state.Holders[0], state.Holders[1]
 		wantEqual(w, "slots and permits", fmt.Sprint(a.Slot, a.Permits, b.Slot, b.Permits), "1 3 2 2")
 	})
@@ -139,7 +143,8 @@ func TestInspectShowsAMinimumHoldTime(t *testing.T) {
 		p, start := w.newProcess(), time.Now()
 		w.release(w.lock(redlatch.HoldAtLeast(k.lock(p), time.Minute)))
 		holder := w.onlyHolder(k.lock(p))
-		wantEqual(w, "the holder", fmt.Sprintln(holder.Label, holder.Released, holder.Revoked), "process-0 true false\n")
+		wantEqual(w, "the holder",
+			fmt.Sprintln(holder.Label, holder.Released, holder.Revoked), "process-0 true false\n")
 		w.wantNear("Until", holder.Until, start.Add(time.Minute))
 
 		w.check(admin.Revoke(w.ctx, k.lock(p), holder.ID))
@@ -177,7 +182,8 @@ func TestAnotherLibrarysLockCanBeInspectedAndRevoked(t *testing.T) {
 		w.nextToken(lock, 0) // the stored token belongs to none of the following holders
 		for _, id := range []string{"c2NyZXQ=", "a\nb\x00\xff 'c", strings.Repeat("f", 32) + "no colon"} {
 			w.doAll("SET", "m", id)
-			wantEqual(w, "the holder", w.onlyHolder(lock), admin.Holder{ID: id, Foreign: true, Slot: -1, Nodes: 1, HasQuorum: true})
+			wantEqual(w, "the holder",
+				w.onlyHolder(lock), admin.Holder{ID: id, Foreign: true, Slot: -1, Nodes: 1, HasQuorum: true})
 		}
 		w.check(admin.RequestRelease(w.ctx, lock))
 
@@ -192,7 +198,8 @@ func TestInspectNeedsAMajority(t *testing.T) {
 		operator.conns[0].link.Cut(true)
 		state := w.inspect(operator.mutex())
 		w.wantError(state.Err, errNode, redlatch.ErrTimeout)
-		wantEqual(w, "the state", fmt.Sprint(state.Held, state.Nodes, state.Holders[0].Token), fmt.Sprint(true, 2, lease.Token()))
+		wantEqual(w, "the state",
+			fmt.Sprint(state.Held, state.Nodes, state.Holders[0].Token), fmt.Sprint(true, 2, lease.Token()))
 
 		operator.conns[1].link.Cut(true)
 		_, err := admin.Inspect(w.ctx, operator.mutex())
@@ -213,7 +220,8 @@ func TestInspectTellsALeftoverFromAHolder(t *testing.T) {
 		w.lock(p.mutex())
 		state := w.inspect(p.mutex())
 		a, b := state.Holders[0], state.Holders[1]
-		wantEqual(w, "the holders", fmt.Sprintln(a.Nodes, a.HasQuorum, b.ID, b.HasQuorum), fmt.Sprintln(2, true, stranger, false))
+		wantEqual(w, "the holders",
+			fmt.Sprintln(a.Nodes, a.HasQuorum, b.ID, b.HasQuorum), fmt.Sprintln(2, true, stranger, false))
 		wantEqual(w, "the holder's entry on the third node", len(w.nodes[2].queue(mutex)), 1)
 		wantEqual(w, "the waiters", labelsOf(state.Waiters), "")
 
@@ -246,7 +254,8 @@ func TestRevokedHolderKeepsOthersOutUntilItReleases(t *testing.T) {
 			w.check(admin.Revoke(w.ctx, operator, id))
 		}
 		holder := w.onlyHolder(operator)
-		wantEqual(w, "the holder", fmt.Sprintln(holder.ID, holder.Revoked, holder.Slot), fmt.Sprintln(id, true, lease.Slot()))
+		wantEqual(w, "the holder",
+			fmt.Sprintln(holder.ID, holder.Revoked, holder.Slot), fmt.Sprintln(id, true, lease.Slot()))
 
 		wantBetween(w, "the time until the holder notices", w.awaitEnd(lease), 0, cadence)
 		w.wantEnded(lease, redlatch.ErrLost, redlatch.ErrRevoked)
@@ -367,7 +376,8 @@ func TestListeningHolderHearsFromOperatorsAtOnce(t *testing.T) {
 
 func TestRequestReachesEveryReader(t *testing.T) {
 	run(t, 1, func(w *world) {
-		a, b := w.lock(w.newProcess().reader()).ReleaseRequested(), w.lock(w.newProcess().reader()).ReleaseRequested()
+		a := w.lock(w.newProcess().reader()).ReleaseRequested()
+		b := w.lock(w.newProcess().reader()).ReleaseRequested()
 		time.Sleep(promptly)
 		w.check(admin.RequestRelease(w.ctx, w.newProcess().writer()))
 		time.Sleep(promptly)

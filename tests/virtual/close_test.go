@@ -68,8 +68,10 @@ func TestLockThatIsGrantedDuringCloseIsReleased(t *testing.T) {
 
 func TestCloseKeepsTheLockUntilDosFunctionReturns(t *testing.T) {
 	for name, lock := range map[string]func(*world, *process) (*redlatch.Lease, error){
-		"mutex":     func(w *world, p *process) (*redlatch.Lease, error) { return p.mutex().Lock(w.ctx) },
-		"fixed TTL": func(w *world, p *process) (*redlatch.Lease, error) { return w.withTTL(p.mutex(), expiry).Lock(w.ctx) },
+		"mutex": func(w *world, p *process) (*redlatch.Lease, error) { return p.mutex().Lock(w.ctx) },
+		"fixed TTL": func(w *world, p *process) (*redlatch.Lease, error) {
+			return w.withTTL(p.mutex(), expiry).Lock(w.ctx)
+		},
 		"LockAll": func(w *world, p *process) (*redlatch.Lease, error) {
 			return redlatch.LockAll(w.ctx, p.mutex(), p.Mutex("other"))
 		},

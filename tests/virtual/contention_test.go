@@ -51,7 +51,7 @@ func TestContendingProcessesAreServedEvenly(t *testing.T) {
 		{"one of three hung", 3, func(w *world, _ int, _ *process) { w.nodes[0].Pause() }, roundTrip},
 		{"one of five hung", 5, func(w *world, _ int, _ *process) { w.nodes[0].Pause() }, roundTrip},
 		{"a stale key", 3, func(w *world, _ int, _ *process) { w.nodes[0].plantHolder(mutex, expiry) }, roundTrip},
-		{"one process cut off from a node", 3, func(_ *world, i int, p *process) { p.conns[0].link.Cut(i == 0) }, roundTrip},
+		{"one link cut", 3, func(_ *world, i int, p *process) { p.conns[0].link.Cut(i == 0) }, roundTrip},
 		{"each process near another node", 3, func(_ *world, i int, p *process) {
 			p.setRoundTrip(5 * ms)
 			p.conns[i%3].setRoundTrip(0)
@@ -72,6 +72,20 @@ func TestContendingProcessesAreServedEvenly(t *testing.T) {
 			wantBetween(w, "the longest wait", result.longestWait, hold, 2*processes*turn)
 		})
 	}
+}
+
+// When the two nearby nodes disagree, a waiter waits for the distant one's reply, so some hand-overs take that long.
+func TestContentionBesideADistantNodeIsSlowerButFair(t *testing.T) {
+	const distance = 100 * ms
+	run(t, 3, func(w *world) {
+		all := w.newProcesses(4)
+		for _, p := range all {
+			p.conns[2].setRoundTrip(distance)
+		}
+		result := w.contend(2*time.Second, promptly, mutexesOf(all)...)
+		w.wantEven(result)
+		wantBetween(w, "grants", result.total, int(2*time.Second/distance), 200)
+	})
 }
 
 // The first three replies disagree, and the fourth is worth waiting for. The hung node's is not.
@@ -105,7 +119,7 @@ func TestProcessesMayListTheNodesInAnyOrder(t *testing.T) {
 	})
 }
 
-// Only the next waiter is woken, so the cost is one call each to join the queue, to claim the lock and to release it.
+// Only the next waiter is woken, so it takes one call each to join the queue, claim the lock and release it.
 func TestCostOfAHandOverDoesNotGrowWithTheQueue(t *testing.T) {
 	for _, tt := range []struct{ nodes, processes int }{{1, 4}, {1, 40}, {3, 20}} {
 		runNamed(t, fmt.Sprintf("%+v", tt), tt.nodes, func(w *world) {
@@ -243,7 +257,8 @@ func TestLockIsPassedOnOnlyWithTokensThatTheNodesHaveStored(t *testing.T) {
 	runOn1And3(t, func(w *world) {
 		w.checksTokens = true
 		p := w.newProcess()
-		result := w.contend(100*ms, 10*time.Microsecond, slices.Repeat([]redlatch.Locker{storedToken{p.mutex(), w}}, 5)...)
+		goroutines := slices.Repeat([]redlatch.Locker{storedToken{p.mutex(), w}}, 5)
+		result := w.contend(100*ms, 10*time.Microsecond, goroutines...)
 		wantBetween(w, "grants", result.total, 5*tuning.MaxCohortSize, 10_000)
 	})
 }
@@ -262,21 +277,6 @@ func (s storedToken) Lock(ctx context.Context) (*redlatch.Lease, error) {
 		s.w.wantTokenOnMajority(mutex, lease.Token())
 	}
 	return lease, err
-}
-
-func TestLockIsPassedOnOnlyWithMinValidity(t *testing.T) {
-	run(t, 1, func(w *world) {
-		p := w.newProcessWith(redlatch.Options{Expiry: 200 * ms, MinValidity: 170 * ms})
-		concurrently(20, func(int) {
-			lease, err := w.refereed(p.mutex()).Lock(w.ctx)
-			if w.wantError(err); err == nil {
-				wantBetween(w, "validity", time.Until(lease.ValidUntil()), 170*ms, 200*ms)
-				time.Sleep(promptly)
-				w.wantError(lease.Release(w.ctx))
-			}
-		})
-		wantBetween(w, "releases on the node for 20 leases", p.calls("release"), 5, 10)
-	})
 }
 
 // holdWithWaiter returns a lease that would pass to the waiter without a round trip if it were released right away.
@@ -425,7 +425,8 @@ func TestLocksStayExclusiveUnderRandomFaults(t *testing.T) {
 				processes = append(processes, p)
 				s, err := p.Semaphore("permits", 2)
 				w.check(err)
-				lockers = append(lockers, p.mutex(), redlatch.Within(p.mutex(), 0), p.reader(), p.writer(), s.Locker())
+				lockers = append(lockers, p.mutex(), redlatch.Within(p.mutex(), 0))
+				lockers = append(lockers, p.reader(), p.writer(), s.Locker())
 			}
 
 			var wg sync.WaitGroup

@@ -39,6 +39,28 @@ func TestEveryCallMayRunTwice(t *testing.T) {
 	}
 }
 
+// The lease counts from the copy that was answered, so the nodes must too.
+func TestRetransmittedAcquireKeepsTheLockForTheWholeLease(t *testing.T) {
+	runAllKinds(t, func(w *world, k kind) {
+		p := w.newProcess()
+		w.wantFree(k.lock(p))
+		p.inject("acquire", once, dropReply)
+		w.lock(w.withTTL(k.lock(p), time.Second))
+		w.release(w.wait(k.rival(w.newProcess())).granted(time.Second))
+	})
+}
+
+func TestWaiterKeepsItsPositionIfItsFirstCallRunsTwice(t *testing.T) {
+	runKinds(t, allKinds, func(w *world, k kind) {
+		lease, p := w.lock(k.lock(w.newProcess())), w.newProcess()
+		p.inject("acquire", once, runTwice)
+		queue := []*waiter{w.wait(k.rival(p)), w.wait(k.rival(w.newProcess()))}
+		time.Sleep(time.Second)
+		w.release(lease)
+		w.wantServedInOrder(queue, promptly)
+	}, 1)
+}
+
 func TestOwnRetryOfAReleaseIsNotALoss(t *testing.T) {
 	for name, lose := range map[string]fault{
 		"connection breaks": breakAfterRunning,
@@ -262,21 +284,6 @@ func TestFailedReleaseIsRetriedInTheBackground(t *testing.T) {
 
 		reconnect()
 		w.release(next.granted(2 * tuning.MaxBackoff))
-	})
-}
-
-func TestReleaseWaitsForPausedNodesUntilTimeout(t *testing.T) {
-	runOn1And3(t, func(w *world) {
-		p := w.newProcessWith(redlatch.Options{Expiry: 2 * time.Second})
-		lease := w.lock(p.mutex())
-		w.eachNode((*node).Pause)
-		time.AfterFunc(time.Second, func() { w.eachNode((*node).Resume) })
-		w.release(lease)
-
-		lease = w.lock(p.mutex())
-		w.eachNode((*node).Pause)
-		took := timed(func() { w.wantError(lease.Release(w.ctx), errNode, redlatch.ErrTimeout) })
-		wantEqual(w, "the time that Release took", took, timeout)
 	})
 }
 

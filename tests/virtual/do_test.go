@@ -253,7 +253,8 @@ func TestDoOutcomes(t *testing.T) {
 				w.wantError(err, tt.want...)
 				wantEqual(w, "the error wraps ErrNotRun", errors.Is(err, redlatch.ErrNotRun), outcome == notRun)
 				if outcome != notRun {
-					wantEqual(w, "the error wraps ErrLost", errors.Is(err, redlatch.ErrLost), outcome == unprotected)
+					wantEqual(w, "the error wraps ErrLost",
+						errors.Is(err, redlatch.ErrLost), outcome == unprotected)
 				}
 
 				w.cluster.Heal()
@@ -263,7 +264,10 @@ func TestDoOutcomes(t *testing.T) {
 		})
 	}
 
-	for name, exit := range map[string]func(){"fn panics": func() { panic(errWork) }, "fn calls Goexit": runtime.Goexit} {
+	for name, exit := range map[string]func(){
+		"fn panics":       func() { panic(errWork) },
+		"fn calls Goexit": runtime.Goexit,
+	} {
 		runNamed(t, name, 1, func(w *world) {
 			recovered := make(chan any)
 			go func() {

@@ -11,7 +11,8 @@
 //   - the slices that were passed to the adapter are never modified;
 //   - each fault that the test injected into a call did happen.
 //
-// Network delays and the library's random choices follow from a seed. The tests must pass with any seed:
+// Network delays and the library's random choices follow from a seed, but the scheduler orders the goroutines that
+// wake at the same instant. The tests must pass in any such order, and with any seed:
 //
 //	go test ./virtual -seed 7
 //

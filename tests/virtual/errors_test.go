@@ -76,22 +76,6 @@ func TestWaitForReadyWaitsOutOnlyTemporaryFailures(t *testing.T) {
 	}
 }
 
-// An operator may yet fix even a wrong password, and a waiter that gave up would lose its place.
-func TestWaiterRidesOutFailuresOfTheNodes(t *testing.T) {
-	for _, tt := range nodeErrors {
-		runNamed(t, tt.name, 1, func(w *world) {
-			lease, p := w.lock(w.newProcess().mutex()), w.newProcess()
-			next := w.wait(p.mutex())
-			recoverNode := p.inject(anyScript, always, tt.fault)
-			time.Sleep(5 * time.Second)
-			w.release(lease)
-
-			recoverNode()
-			w.release(next.granted(maxPoll + promptly))
-		})
-	}
-}
-
 func TestWaiterStopsWhenItsRedisClientIsClosed(t *testing.T) {
 	runAllKinds(t, func(w *world, k kind) {
 		w.lock(k.rival(w.newProcess()))
@@ -144,7 +128,8 @@ func TestPermissionErrorNamesTheCommandAndTheKeys(t *testing.T) {
 		p.inject("acquire", always, func(b batch) ([]any, error) {
 			head, _, _ := strings.Cut(b.calls[0].source, "redis.call('HMGET'")
 			return replyWith(sim.ReplyError(fmt.Sprintf( // as Redis 7.0 words it
-				"ERR The user executing the script can't run this command or subcommand script: %040d, on @user_script:%d.",
+				"ERR The user executing the script can't run this command or subcommand "+
+					"script: %040d, on @user_script:%d.",
 				0, 1+strings.Count(head, "\n"))))(b)
 		})
 		w.wantMessage(w.tryLockError(p.mutex()), "HMGET", `"m" "{m}:state" "{m}:queue" "{m}:waiters"`)

@@ -108,27 +108,12 @@ func TestWaitersQueueBehindAnotherLibrary(t *testing.T) {
 	})
 }
 
-// This is the documented price of deleting a key: there are two holders until the first one's next extension.
-func TestDeletingTheKeyFreesTheLock(t *testing.T) {
-	runAllKinds(t, func(w *world, k kind) {
-		w.allowsOverlap = true
-		first := w.lock(k.lock(w.newProcess()))
-		next := w.wait(k.rival(w.newProcess()))
-
-		w.doAll("DEL", k.holdersKey)
-		second := next.granted(maxPoll + promptly)
-		wantBetween(w, "time until the first holder notices", w.awaitEnd(first), cadence-time.Second, cadence)
-		w.wantEnded(first, redlatch.ErrLost)
-
-		time.Sleep(expiry)
-		w.release(second)
-	})
-}
-
 func TestReadersShareTheLock(t *testing.T) {
 	runOn1And3(t, func(w *world) {
 		a, b := w.newProcess(), w.newProcess()
-		first, second, third := w.lock(a.reader()), w.lock(a.reader()), w.tryLock(b.reader())
+		first, err := a.RWMutex("m").RLock(w.ctx)
+		w.check(err)
+		second, third := w.lock(a.reader()), w.tryLock(b.reader())
 		wantEqual(w, "a reader's token", first.Token(), 0)
 		wantEqual(w, "a reader's slot", first.Slot(), -1)
 

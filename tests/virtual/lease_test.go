@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/redlatch/redlatch"
@@ -12,7 +13,7 @@ import (
 	"github.com/redlatch/redlatch/tests/sim"
 )
 
-// validity is how long a lease with the default Expiry lasts: the RedLock specification allows 1% and 2 ms for drift.
+// validity is how long a lease with the default Expiry lasts. RedLock allows 1% plus 2 ms for drift.
 const validity = expiry - 302*ms
 
 func TestValidityCountsFromBeforeTheRequest(t *testing.T) {
@@ -150,11 +151,14 @@ func TestLeaseEndsAfterASuspension(t *testing.T) {
 	runNamed(t, "by itself", 1, func(w *world) {
 		p := w.newProcess()
 		for range 2 { // the clock is watched again after a time without leases
-			ctx := w.lock(p.mutex()).Context()
+			lease := w.lock(p.mutex())
+			ctx, lost := lease.Context(), lease.Lost()
 			time.Sleep(2500 * ms)
 			p.machine.Step(time.Hour)
 			time.Sleep(tuning.ClockCheckInterval)
+			synctest.Wait()
 			w.wantError(context.Cause(ctx), redlatch.ErrLost)
+			wantEqual(w, "Lost is closed", isClosed(lost), true)
 			time.Sleep(time.Minute)
 		}
 	})
@@ -229,25 +233,6 @@ func TestContextsEndBeforeTheNextGoroutineGetsTheLock(t *testing.T) {
 	})
 }
 
-func TestCrashedHolderBlocksOthersForOneExpiry(t *testing.T) {
-	runAllKinds(t, func(w *world, k kind) {
-		crashed, other := w.newProcess(), w.newProcess()
-		start := time.Now()
-		w.lock(k.lock(crashed))
-		crashed.kill()
-
-		time.Sleep(expiry / 2)
-		for _, n := range w.nodes { // restarts that keep the data change nothing
-			n.Crash(sim.KeepAll)
-			n.Restart(0)
-		}
-		time.Sleep(time.Until(start.Add(expiry - promptly)))
-		w.wantBusy(k.rival(other))
-		time.Sleep(promptly)
-		w.wantFree(k.rival(other))
-	})
-}
-
 func TestWaiterGetsACrashedHoldersLockWhenItExpires(t *testing.T) {
 	runAllKinds(t, func(w *world, k kind) {
 		crashed := w.newProcess()
@@ -257,6 +242,10 @@ func TestWaiterGetsACrashedHoldersLockWhenItExpires(t *testing.T) {
 		time.Sleep(cadence)
 		crashed.kill()
 
+		for _, n := range w.nodes { // restarts that keep the data change nothing
+			n.Crash(sim.KeepAll)
+			n.Restart(0)
+		}
 		time.Sleep(time.Until(start.Add(cadence + expiry - ms)))
 		w.wantWaiting(queue...)
 		w.wantServedInOrder(queue, promptly)

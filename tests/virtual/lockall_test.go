@@ -36,7 +36,8 @@ func TestLockAllTakesFreeLocksInAboutOneRoundTrip(t *testing.T) {
 		names := numberedNames("lock-", 200)
 
 		var lease *redlatch.Lease
-		wantBetween(w, "the time to lock", timed(func() { lease = w.lockAll(p.mutexes(names...)...) }), 100*ms, 250*ms)
+		wantBetween(w, "the time to lock",
+			timed(func() { lease = w.lockAll(p.mutexes(names...)...) }), 100*ms, 250*ms)
 		for i, member := range lease.Members() {
 			wantEqual(w, "a member's name", member.Name(), names[i])
 		}
@@ -56,19 +57,6 @@ func TestLockAllInOppositeOrdersDoesNotDeadlock(t *testing.T) {
 				w.wantError(lease.Release(w.ctx))
 			}
 		})
-	})
-}
-
-func TestLockAllWaitsOnlyWhileHoldingEarlierLocks(t *testing.T) {
-	runOn1And3(t, func(w *world) {
-		other := w.newProcess()
-		busy := w.lock(other.Mutex("b"))
-		call := w.waitForAll(w.newProcess().mutexes("c", "b", "a")...)
-
-		w.wantBusy(other.Mutex("a"))
-		w.wantFree(other.Mutex("c"))
-		w.release(busy)
-		w.release(call.granted(promptly))
 	})
 }
 

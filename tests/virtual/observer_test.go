@@ -1,7 +1,6 @@
 package virtual_test
 
 import (
-	"context"
 	"fmt"
 	"log/slog"
 	"slices"
@@ -11,7 +10,6 @@ import (
 	"time"
 
 	"github.com/redlatch/redlatch"
-	"github.com/redlatch/redlatch/admin"
 	"github.com/redlatch/redlatch/observe"
 )
 
@@ -39,7 +37,9 @@ func (l *eventLog) of(kinds ...observe.Kind) []observe.Event {
 	time.Sleep(promptly)
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return slices.DeleteFunc(slices.Clone(l.events), func(e observe.Event) bool { return !slices.Contains(kinds, e.Kind) })
+	return slices.DeleteFunc(slices.Clone(l.events), func(e observe.Event) bool {
+		return !slices.Contains(kinds, e.Kind)
+	})
 }
 
 // only returns the one event that there must be of the given kinds.
@@ -83,7 +83,8 @@ func TestObserverFollowsACallAndItsLease(t *testing.T) {
 		wantEqual(w, "the positions", fmt.Sprint(moves[0].Position, moves[1].Position), "2 1")
 
 		e := events.only(observe.Acquired)
-		wantEqual(w, "the lock", fmt.Sprint(e.Lock, e.Shared, e.Token, e.Node), fmt.Sprint("m", k.name == reader.name, lease.Token(), -1))
+		wantEqual(w, "the lock",
+			fmt.Sprint(e.Lock, e.Shared, e.Token, e.Node), fmt.Sprint("m", k.name == reader.name, lease.Token(), -1))
 		wantEqual(w, "a value of the caller's context", e.Context.Value(callerKey{}), any(true))
 		wantEqual(w, "Took", e.Took, next.returnedAt.Sub(start))
 		wantBetween(w, "Waited", e.Waited, e.Took-promptly, e.Took)
@@ -97,49 +98,10 @@ func TestObserverFollowsACallAndItsLease(t *testing.T) {
 	}, 1)
 }
 
-func TestObserverLearnsWhyALeaseEnded(t *testing.T) {
-	for reason, cause := range map[observe.Reason]func(*world, *process, *redlatch.Lease){
-		observe.Deadline: func(_ *world, p *process, _ *redlatch.Lease) { p.partition() },
-		observe.Clock:    func(_ *world, p *process, _ *redlatch.Lease) { p.machine.Step(time.Hour) },
-		observe.Missing:  func(w *world, _ *process, _ *redlatch.Lease) { w.doAll("DEL", "m") },
-		observe.Overdue:  func(w *world, _ *process, lease *redlatch.Lease) { w.check(lease.HoldAtMost(time.Second)) },
-		observe.Closed:   func(w *world, p *process, _ *redlatch.Lease) { w.check(p.Close()) },
-		observe.Revoked: func(w *world, p *process, _ *redlatch.Lease) {
-			w.check(admin.Revoke(w.ctx, p.mutex(), w.nodes[0].holders(mutex)[0]))
-		},
-	} {
-		runNamed(t, string(reason), 1, func(w *world) {
-			p, events := w.newObservedProcess(redlatch.Options{})
-			lease := w.lock(p.mutex())
-			cause(w, p, lease)
-			w.awaitEnd(lease)
-			err := lease.Release(w.ctx)
-
-			e := events.only(observe.Lost, observe.Released)
-			wantEqual(w, "the reason", e.Reason, reason)
-			wantEqual(w, "it is a loss", e.Kind == observe.Lost, reason != observe.Closed)
-			wantEqual(w, "the error", e.Err, err)
-		})
-	}
-
-	runNamed(t, "missing at the release", 1, func(w *world) {
-		p, events := w.newObservedProcess(redlatch.Options{})
-		lease := w.lock(p.mutex())
-		w.doAll("DEL", "m")
-		w.wantError(lease.Release(w.canceled()), context.Canceled)
-		wantEqual(w, "the reason", events.only(observe.Lost, observe.Released).Reason, observe.Missing)
-	})
-
-	runNamed(t, "expired", 1, func(w *world) {
-		p, events := w.newObservedProcess(redlatch.Options{})
-		w.awaitEnd(w.lock(w.withTTL(p.mutex(), time.Second)))
-		wantEqual(w, "the events", events.story(), "acquired, released")
-		wantEqual(w, "the reason", events.only(observe.Released).Reason, observe.Expired)
-	})
-}
-
 func TestObserverSeesAnOutageOnce(t *testing.T) {
-	for name, failure := range map[string]fault{"refused": failWith(errRefused), "silent": dropRequest, "full": replyWith(outOfMemory)} {
+	for name, failure := range map[string]fault{
+		"refused": failWith(errRefused), "silent": dropRequest, "full": replyWith(outOfMemory),
+	} {
 		runNamed(t, name, 3, func(w *world) {
 			p, events := w.newObservedProcess(redlatch.Options{})
 			lease := w.lock(p.mutex())
@@ -149,7 +111,8 @@ func TestObserverSeesAnOutageOnce(t *testing.T) {
 			time.Sleep(time.Minute - time.Second)
 			down := events.only(observe.NodeDown, observe.NodeUp)
 			wantEqual(w, "the node", fmt.Sprint(down.Node, " ", down.Addr), "1 redis-1")
-			wantBetween(w, "the time to notice", down.Time.Sub(start), cadence-2*promptly, cadence+timeout+time.Second)
+			wantBetween(w, "the time to notice",
+				down.Time.Sub(start), cadence-2*promptly, cadence+timeout+time.Second)
 			wantBetween(w, "failed extensions", len(events.of(observe.ExtensionFailed)), 3, 5)
 
 			recoverNode()

@@ -66,12 +66,16 @@ func (w *world) wantNotLocked() {
 }
 
 func TestOwnedLockCanBeReleasedByAnotherProcess(t *testing.T) {
-	for name, leave := range map[string]func(*process){"killed": (*process).kill, "closed": func(p *process) { _ = p.Close() }} {
+	for name, leave := range map[string]func(*process){
+		"killed": (*process).kill,
+		"closed": func(p *process) { _ = p.Close() },
+	} {
 		t.Run(name, func(t *testing.T) {
 			runOn1And3(t, func(w *world) {
 				p, start := w.newProcess(), time.Now()
 				record := w.own(p, "alice", time.Minute)
-				w.wantRecord(record, owned.Record{Owner: "alice", Data: []byte(secret), Token: max(record.Token, 1)})
+				w.wantRecord(record,
+					owned.Record{Owner: "alice", Data: []byte(secret), Token: max(record.Token, 1)})
 				wantEqual(w, "validity", record.ValidUntil.Sub(start), core.Validity(time.Minute))
 				leave(p)
 
@@ -93,7 +97,8 @@ func TestOwnedLockExpires(t *testing.T) {
 				w.own(p, "alice", ttl)
 				record, err := p.owned().Get(w.ctx)
 				w.check(err)
-				wantBetween(w, "validity", record.ValidUntil.Sub(start), core.Validity(ttl)-promptly, ttl-promptly/2)
+				wantBetween(w, "validity",
+					record.ValidUntil.Sub(start), core.Validity(ttl)-promptly, ttl-promptly/2)
 
 				next := w.wait(w.newProcessWith(rarelyPolls).mutex())
 				w.release(next.granted(ttl))
@@ -145,6 +150,17 @@ func TestOwnedLockAndMutexExcludeEachOther(t *testing.T) {
 		next := w.wait(w.newProcessWith(rarelyPolls).mutex())
 		w.check(p.owned().Release(w.ctx, "alice"))
 		wantEqual(w, "the token has risen", next.granted(promptly).Token() > record.Token, true)
+	})
+}
+
+func TestOwnedLockReportsAnotherLibrarysLockWithoutATTL(t *testing.T) {
+	runOn1And3(t, func(w *world) {
+		w.allowsPersistentKey = true
+		w.doAll("SET", "m", "another library")
+		record, err := w.newProcess().owned().Get(w.ctx)
+		w.check(err)
+		wantEqual(w, "ValidUntil", record.ValidUntil, time.Time{})
+		w.doAll("DEL", "m")
 	})
 }
 
@@ -260,7 +276,8 @@ func TestOneOfSeveralSimultaneousOwnersWins(t *testing.T) {
 		for range 10 {
 			var winners atomic.Int64
 			concurrently(len(processes), func(i int) {
-				if err := errorOf(processes[i].owned().Acquire(w.ctx, fmt.Sprint("owner-", i), time.Minute, nil)); err == nil {
+				_, err := processes[i].owned().Acquire(w.ctx, fmt.Sprint("owner-", i), time.Minute, nil)
+				if err == nil {
 					winners.Add(1)
 				} else {
 					w.wantMessage(err, `held by "owner-`)
@@ -322,6 +339,9 @@ func TestOwnedLockSurvivesTheLossOfAMinority(t *testing.T) {
 		w.nodes[0].do("DEL", "m")
 		w.wantOwner(record)
 		w.wantError(errorOf(p.owned().Renew(w.ctx, "alice", time.Minute)), errNode)
+
+		p.conns[2].inject("remove", once, failWith(errRefused))
+		w.wantError(p.owned().Release(w.ctx, "alice"), errNode)
 
 		w.nodes[1].Restart(0)
 		w.check(p.owned().Release(w.ctx, "alice"))

@@ -264,7 +264,8 @@ func TestDistantNewProcessGetsABusyLock(t *testing.T) {
 				distant := w.newProcessOn(adapt, redlatch.Options{})
 				distant.setRoundTrip(400 * ms)
 
-				result := w.contend(4*time.Second, 50*ms, k.lock(distant), k.lock(w.newProcess()), k.lock(w.newProcess()))
+				nearby := w.newProcesses(2)
+				result := w.contend(4*time.Second, 50*ms, k.lock(distant), k.lock(nearby[0]), k.lock(nearby[1]))
 				wantBetween(w, "grants to the distant process", result.grants[0], 2, 10)
 			}, 1, 3)
 		})
@@ -442,6 +443,7 @@ func TestWaitersRejoinAnEvictedQueueInOrder(t *testing.T) {
 				lease := w.lock(k.lock(w.newProcess()))
 				queue := w.waitInNewProcesses(4, k.rival, redlatch.Options{})
 				w.doAll("DEL", k.keyPrefix+suffix)
+				w.wantBusy(k.rival(w.newProcess()))
 
 				time.Sleep(2 * maxPoll)
 				w.release(lease)

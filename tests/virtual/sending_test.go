@@ -275,7 +275,8 @@ func TestHungShardDoesNotAffectTheOthers(t *testing.T) {
 
 			// There are enough locks on the hung shard to fill every slot.
 			onHung, onHealthy := cluster.namesOn(0, 2*tuning.MaxSingleCallsInFlight), cluster.namesOn(1, 40)
-			doomed, healthy := w.lockEach(p, onHung[:tuning.MaxSingleCallsInFlight+10]), w.lockEach(p, onHealthy[:20])
+			doomed := w.lockEach(p, onHung[:tuning.MaxSingleCallsInFlight+10])
+			healthy := w.lockEach(p, onHealthy[:20])
 			p.conns[0].link.Cut(true)
 
 			for _, name := range onHung {

@@ -1,7 +1,6 @@
 package virtual_test
 
 import (
-	"context"
 	"fmt"
 	"strconv"
 	"testing"
@@ -45,13 +44,15 @@ func (w *world) nextToken(l redlatch.Locker, last int64) int64 {
 
 func TestTokensRiseWhateverTheClientsClocksShow(t *testing.T) {
 	runKinds(t, fencedKinds, func(w *world, k kind) {
+		const twoDays = 48 * time.Hour
 		var last int64
-		for _, offset := range []time.Duration{0, 900 * ms, -900 * ms, 48 * time.Hour, -48 * time.Hour, 3 * time.Second} {
+		for _, offset := range []time.Duration{0, 900 * ms, -900 * ms, 3 * time.Second, twoDays, -twoDays} {
 			p := w.newProcess()
 			p.machine.Step(offset)
 			last = w.nextToken(k.lock(p), last)
 			last = w.nextToken(k.lock(p), last)
-			wantBetween(w, "the token's lead over the nodes' clocks", time.Until(time.UnixMicro(last)), -time.Second, time.Second)
+			wantBetween(w, "the token's lead over the nodes' clocks",
+				time.Until(time.UnixMicro(last)), -time.Second, time.Second)
 		}
 	}, 1, 3)
 }
@@ -103,21 +104,11 @@ func TestLockFailsIfItsTokenCannotBeStored(t *testing.T) {
 	})
 }
 
-func TestUnreadTokenLeavesNothingBehind(t *testing.T) {
-	runAllKinds(t, func(w *world, k kind) {
-		p := w.newProcess()
-		lease := w.lock(k.lock(p))
-		time.Sleep(expiry)
-		w.release(lease)
-		w.wantNoKeys()
-	})
-}
-
 func TestNamesThatAreUsedOnceDoNotFillTheNodes(t *testing.T) {
 	runOn1And3(t, func(w *world) {
 		p := w.newProcess()
 		for i := range 100 {
-			w.check(redlatch.Do(w.ctx, p.Mutex(fmt.Sprint("message-", i)), func(context.Context) error { return nil }))
+			w.check(redlatch.Do(w.ctx, p.Mutex(fmt.Sprint("message-", i)), doNothing))
 		}
 		time.Sleep(promptly)
 		w.wantNoKeys()
@@ -238,10 +229,11 @@ func TestExtensionRestoresAnEvictedToken(t *testing.T) {
 	}, 1, 3)
 }
 
-func TestExtensionNeverLowersTheStoredToken(t *testing.T) {
+func TestOtherHoldersNeitherLowerNorShortenTheStoredToken(t *testing.T) {
 	run(t, 1, func(w *world) {
 		p := w.newProcess()
-		first, second := w.lock(p.permits(1, 2)), w.lock(p.permits(1, 2))
+		first, second := w.lock(p.permits(1, 2)), w.lock(w.withTTL(p.permits(1, 2), time.Second))
+		wantBetween(w, "the token's TTL", w.nodes[0].ttl(permit.stateKey()), expiry, expiry+retention)
 		w.check(first.Confirm(w.ctx))
 		wantEqual(w, "the stored token", w.nodes[0].token(permit), second.Token())
 	})

@@ -24,6 +24,9 @@ func TestLocksOfOneProviderCanHaveDifferentExpiries(t *testing.T) {
 		twoPermits, err := s.LockerN(2)
 		w.check(err)
 
+		_, err = p.Mutex("m").With(redlatch.LockOptions{TTL: time.Microsecond})
+		w.wantError(err, redlatch.ErrInvalid)
+
 		leases := []*redlatch.Lease{w.lock(m), w.lock(rw.RLocker()), w.lock(twoPermits), w.lock(p.Mutex("default"))}
 		time.Sleep(cadence - time.Second)
 		wantEqual(w, "extensions", p.calls("extend"), 3*9)
@@ -283,7 +286,8 @@ func TestMinimumHoldTimeKeepsOthersOut(t *testing.T) {
 					next := w.wait(k.rival(w.newProcessWith(rarelyPolls)))
 					finish(w, p, lease)
 					w.release(next.granted(least))
-					wantBetween(w, "the next holder's wait", next.returnedAt.Sub(start), least-promptly, least+promptly)
+					wantBetween(w, "the next holder's wait",
+						next.returnedAt.Sub(start), least-promptly, least+promptly)
 				})
 			})
 		}
@@ -327,7 +331,10 @@ func TestMinimumHoldTimeAppliesWithinTheProcess(t *testing.T) {
 func TestExtendDoesNotCutAMinimumHoldTimeShort(t *testing.T) {
 	run(t, 1, func(w *world) {
 		p := w.newProcess()
-		lease := w.lock(redlatch.HoldAtLeast(w.withTTL(p.mutex(), time.Second), time.Minute))
+		lease := w.lock(w.withTTL(p.mutex(), time.Second))
+		w.check(lease.Extend(w.ctx, time.Second))
+		w.check(lease.HoldAtLeast(w.ctx, time.Minute))
+		w.replay(p.sentCalls("setttl"))
 		w.check(lease.Extend(w.ctx, 100*ms))
 		time.Sleep(time.Minute - time.Second)
 		w.wantBusy(w.newProcess().mutex())
