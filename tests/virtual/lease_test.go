@@ -206,8 +206,10 @@ func TestContextsEndBeforeTheReleaseIsSent(t *testing.T) {
 			child, cancel := context.WithCancel(ctx)
 			w.Cleanup(cancel)
 			contexts = []context.Context{ctx, child, lease.Context(), lease.Bind(w.ctx)}
+			time.Sleep(promptly)
 			return nil
 		}))
+		time.Sleep(promptly)
 	})
 }
 

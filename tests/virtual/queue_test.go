@@ -313,7 +313,7 @@ func TestWaiterPresentsTheSameTicketToEveryNode(t *testing.T) {
 			wantEqual(w, "the queue", fmt.Sprint(n.queue(mutex)), fmt.Sprint(w.nodes[0].queue(mutex)))
 		}
 		w.release(lease)
-		w.wantServedInOrder(queue, promptly)
+		w.wantServedInOrder(queue, 100*ms+promptly) // a round may wait for the distant node
 	})
 }
 
