@@ -8,6 +8,7 @@ import (
 	"io"
 	"net"
 	"os"
+	"regexp"
 	"slices"
 	"strconv"
 	"sync"
@@ -17,7 +18,6 @@ import (
 	"github.com/redlatch/redlatch/core"
 	"github.com/redlatch/redlatch/internal/keys"
 	"github.com/redlatch/redlatch/tests/sim"
-	"github.com/redlatch/redlatch/tests/testkit"
 )
 
 // readTimeout is when the simulated Redis client gives up on a reply.
@@ -52,6 +52,9 @@ type script struct {
 	name   string // "acquire", "extend", "release" and so on
 	source string
 }
+
+// luaHeader matches the first line of each file that a script is assembled from. The last one gives it its name.
+var luaHeader = regexp.MustCompile(`(?m)^-- (\w+)\.lua: `)
 
 // anyScript matches every script name.
 const anyScript = ""
@@ -114,7 +117,8 @@ func (w *world) lookUpScript(call core.Call) (s script, known bool) {
 	sum := sha1.Sum([]byte(call.Script))
 	digest := hex.EncodeToString(sum[:])
 	if _, known := w.scripts[digest]; !known {
-		w.scripts[digest] = script{testkit.Verb(call.Script), call.Script}
+		files := luaHeader.FindAllStringSubmatch(call.Script, -1)
+		w.scripts[digest] = script{files[len(files)-1][1], call.Script}
 	}
 	return w.scripts[digest], true
 }

@@ -1,2 +1,0 @@
-// Package testkit has the helpers that several test packages share.
-package testkit
