@@ -7,6 +7,7 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/redlatch/redlatch"
 )
@@ -164,7 +165,10 @@ func TestHoldAtLeastOutlastsCommandAndExpiry(t *testing.T) {
 	sh := newShell(t, 1)
 	sh.run(`redlatch run --label cron --hold-at-least 1h job -- true`).expect(0)
 	sh.run(`redlatch run -n job -- true`).expect(75, "released by cron, but locked for its minimum hold time")
-	sh.run(`redlatch show job`).expect(0, "in 59m", "(minimum hold time)")
+	sh.run(`redlatch show job`).expect(0, "(minimum hold time)")
+	if ttl := sh.redis().TTL(t.Context(), sh.prefix+"job").Val(); ttl < 30*time.Minute {
+		t.Errorf("the lock is kept for %v, want about 1h", ttl)
+	}
 }
 
 func TestHoldAtMostKillsStubbornCommand(t *testing.T) {

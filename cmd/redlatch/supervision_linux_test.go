@@ -95,7 +95,7 @@ func TestTokensRiseUnderRandomFaults(t *testing.T) {
 	)
 	sh := newShell(t, 3)
 	sh.writeFile("writer", `#!/bin/sh
-		setsid sh -c 'while :; do echo $REDLATCH_TOKEN >>tokens; sleep 0.02; done' &
+		setsid sh -c 'for i in $(seq 2000); do echo $REDLATCH_TOKEN >>tokens; sleep 0.02; done' &
 		echo started
 		for i in 1 2 3 4 5; do echo $REDLATCH_TOKEN >>tokens; sleep 0.02; done`)
 

@@ -31,7 +31,8 @@ the file, because other users can see a program's arguments. A node has one of t
     redis+sentinel://host:26379?master_name=main&addr=host2:26379
     redis+cluster://host:6379?addr=host2:6379
 
-Durations look like 500ms or 1m30s, and a plain number means seconds. These exit codes are common to all commands:
+Durations look like 500ms or 1m30s, and a plain number means seconds. Each command's help lists its own exit
+codes, and these are shared:
 
     64  invalid usage or configuration
     69  too many nodes failed
