@@ -46,8 +46,8 @@ func Locks(ctx context.Context, client redis.UniversalClient, keyPrefix string) 
 
 	scanServer := func(ctx context.Context, server *redis.Client) error {
 		iter := server.Scan(ctx, 0, siblingPattern, keysPerCall).Iterator()
-		for iter.Next(ctx) {
-			if lock, ok := parseSibling(iter.Val(), keyPrefix); ok {
+		for key := range iter.Vals(ctx) {
+			if lock, ok := parseSibling(key, keyPrefix); ok {
 				mu.Lock()
 				found[lock] = true
 				mu.Unlock()
