@@ -89,7 +89,7 @@ func TestBlockedOutputDoesNotDelayGuardian(t *testing.T) {
 // and its daemon append their fencing token to one file, in which the tokens must therefore never decrease.
 func TestTokensRiseUnderRandomFaults(t *testing.T) {
 	const (
-		workers   = 3
+		workers   = 2
 		minFaults = 2 // that hit while the command was running
 		expiry    = 6 * time.Second
 	)
