@@ -60,6 +60,12 @@ func (w *waiter) relinquish(ctx context.Context, held []int) {
 	previous := w.acquisition
 	w.acquisition = w.resource.NewAcquisition()
 
+	// A waiter that cannot reach a majority goes to the back. With the lowest ticket it would get the same
+	// nodes again and again, although other waiters may need them.
+	if w.votes.verdict() == unavailable {
+		w.ticket = 0
+	}
+
 	// The new acquisition joins the queues first, so that the waiter does not lose its turn.
 	votes := newTally(w.resource, w.acquisition.Acquire(core.AcquireRequest{Wait: true, Ticket: w.ticket}))
 	_ = votes.countDuringGrace(ctx, func() bool {

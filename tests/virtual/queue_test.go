@@ -403,6 +403,24 @@ func TestWaitersAreServedAfterANodeFails(t *testing.T) {
 	}
 }
 
+// With one node down, the others need the node that the first waiter can still reach.
+func TestWaiterWithoutAMajorityDoesNotStarveTheOthers(t *testing.T) {
+	run(t, 3, func(w *world) {
+		lease, isolated := w.lock(w.newProcess().mutex()), w.newProcess()
+		first := w.wait(isolated.mutex())
+		second := w.wait(w.newProcess().mutex())
+
+		w.nodes[0].Crash(sim.KeepAll)
+		time.Sleep(time.Second)
+		isolated.conns[1].link.Cut(true)
+		w.release(lease)
+		w.release(second.granted(4 * timeout))
+
+		isolated.conns[1].link.Cut(false)
+		w.release(first.granted(2 * timeout))
+	})
+}
+
 func TestWaitersRideOutAnOutage(t *testing.T) {
 	runAllKinds(t, func(w *world, k kind) {
 		lease := w.lock(k.lock(w.newProcess()))
