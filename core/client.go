@@ -34,7 +34,7 @@ type Client struct {
 	// Closing happens in two steps. First the work that users have started ends, and then the
 	// background work that it left behind.
 	userWork       workCounter     // calls, leases, and functions that run under a lease
-	backgroundWork workCounter     // releases on single nodes, and subscriptions
+	backgroundWork workCounter     // calls to nodes that were not waited for, and subscriptions
 	background     context.Context // canceled by Close once the user work has ended
 	stopBackground context.CancelFunc
 

@@ -30,7 +30,7 @@ type RunRequest struct {
 // index. The script gets the lock's keys.
 //
 // Run returns once all nodes have responded, or shortly after a majority has replied. If no majority does,
-// the error wraps the [NodeError] of each node that failed.
+// the error wraps the [NodeError] of each node that failed. [Client.Close] waits for the slower nodes.
 func (r *Resource) Run(ctx context.Context, req RunRequest) ([]Result, error) {
 	if err := r.client.beginCall(ctx); err != nil {
 		return nil, r.Wrap(err)
@@ -44,7 +44,11 @@ func (r *Resource) Run(ctx context.Context, req RunRequest) ([]Result, error) {
 		if req.NodeArgs != nil {
 			c.args = append(slices.Clip(c.args), req.NodeArgs[n.index])
 		}
-		c.done = func(res result) { responses <- nodeResult{n.index, n.export(res)} }
+		c.done = func(res result) {
+			responses <- nodeResult{n.index, n.export(res)}
+			r.client.backgroundWork.done()
+		}
+		r.client.backgroundWork.add()
 		n.send(requestLane, c)
 	}
 	received := r.collect(ctx, responses)

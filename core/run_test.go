@@ -10,6 +10,7 @@ import (
 	"github.com/redlatch/redlatch/internal/fake"
 	"github.com/redlatch/redlatch/internal/tuning"
 	"github.com/redlatch/redlatch/internal/want"
+	"github.com/redlatch/redlatch/redlock"
 )
 
 // runScript runs a script that the nodes know as "custom".
@@ -46,6 +47,21 @@ func TestRunWaitsOnlyBrieflyForAMinority(t *testing.T) {
 		want.NoError(t, err)
 		want.ErrorIs(t, results[2].Err, core.ErrTimeout)
 		want.Equal(t, "time taken", fake.Now(), tuning.SchedulingGrace)
+	})
+}
+
+func TestCloseWaitsForTheNodesThatRunLeftBehind(t *testing.T) {
+	fake.Run(t, func(t *testing.T) {
+		nodes := fake.NewNodes(3)
+		nodes[2].On("custom", fake.After(150*ms, fake.OK))
+		client := fake.NewClient(t, nil, nodes...)
+		r := resourceOf(redlock.NewMutex(client, "m"))
+		_, err := r.Run(t.Context(), core.RunRequest{Script: r.Spec().Kind.Script("-- custom.lua: a script for tests.")})
+		want.NoError(t, err)
+		want.Equal(t, "time when Run returned", fake.Now(), tuning.SchedulingGrace)
+
+		want.NoError(t, client.Close())
+		want.Equal(t, "time when Close returned", fake.Now(), 150*ms)
 	})
 }
 
