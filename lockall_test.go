@@ -45,15 +45,27 @@ func TestLockAllTakesFreeLocksInOneRoundTrip(t *testing.T) {
 		node := fake.NewNode()
 		node.On("acquire", fake.After(10*ms, fake.Grant(7)))
 		locks := newProvider(t, node)
+
+		// All are mutexes, because a batch takes a second round trip if only some of its scripts are cached.
 		a, b := locks.Mutex("a"), locks.Mutex("b")
-		lease, err := redlatch.LockAll(t.Context(), b, a, locks.RWMutex("a"), b)
+		lease, err := redlatch.LockAll(t.Context(), b, a, locks.Mutex("c"), b)
 		want.NoError(t, err)
 
 		want.Equal(t, "attempts", node.Millis("acquire"), []int{0, 0, 0})
-		want.Equal(t, "Name", lease.Name(), "b, a, a, b")
+		want.Equal(t, "Name", lease.Name(), "b, a, c, b")
 		want.Equal(t, "tokens", []int64{lease.Token(), lease.Members()[3].Token()}, []int64{0, 7})
 		want.NoError(t, lease.Release(t.Context()))
 		want.Equal(t, "releases", node.Count("release"), 3)
+	})
+}
+
+func TestLockAllTellsKindsOfLockApart(t *testing.T) {
+	fake.Run(t, func(t *testing.T) {
+		node := fake.NewNode()
+		locks := newProvider(t, node)
+		_, err := redlatch.LockAll(t.Context(), locks.Mutex("a"), locks.RWMutex("a"))
+		want.NoError(t, err)
+		want.Equal(t, "attempts", node.Count("acquire"), 2)
 	})
 }
 
