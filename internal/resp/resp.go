@@ -20,6 +20,18 @@ func (e Error) Error() string { return string(e) }
 // Read reads one value, which is nil, an int64, a string, an [Error] or a []any of values. A command is an
 // array of strings, so Read serves both ends of a connection.
 func Read(r *bufio.Reader) (any, error) {
+	value, err := ReadKeepingStatus(r)
+	if status, ok := value.(Status); ok {
+		return string(status), nil
+	}
+	return value, err
+}
+
+// A Status is a reply such as OK. Only scripts need to tell it from a string.
+type Status string
+
+// ReadKeepingStatus is like [Read], but returns a status reply as a [Status].
+func ReadKeepingStatus(r *bufio.Reader) (any, error) {
 	header, err := r.ReadString('\n')
 	if err != nil {
 		return nil, err
@@ -27,7 +39,7 @@ func Read(r *bufio.Reader) (any, error) {
 	kind, text := header[0], strings.TrimSuffix(header[1:], "\r\n")
 	switch kind {
 	case '+':
-		return text, nil
+		return Status(text), nil
 	case '-':
 		return Error(text), nil
 	}

@@ -10,6 +10,8 @@ import (
 
 	lua "github.com/yuin/gopher-lua"
 	"github.com/yuin/gopher-lua/parse"
+
+	"github.com/redlatch/redlatch/internal/resp"
 )
 
 // forbidGlobals keeps a script from reading or leaving global variables, as Redis does.
@@ -37,7 +39,7 @@ func (s *Server) openLua() {
 		"call":         func(l *lua.LState) int { return s.redisCall(l, true) },
 		"pcall":        func(l *lua.LState) int { return s.redisCall(l, false) },
 		"error_reply":  func(l *lua.LState) int { l.Push(s.toLua(Error(l.CheckString(1)))); return 1 },
-		"status_reply": func(l *lua.LState) int { l.Push(s.toLua(status(l.CheckString(1)))); return 1 },
+		"status_reply": func(l *lua.LState) int { l.Push(s.toLua(resp.Status(l.CheckString(1)))); return 1 },
 	})
 	s.lua.SetGlobal("redis", redis)
 	must(s.lua.DoString(forbidGlobals))
@@ -132,7 +134,7 @@ func (s *Server) toLua(reply any) lua.LValue {
 		return lua.LNumber(r)
 	case string:
 		return lua.LString(r)
-	case status:
+	case resp.Status:
 		return tableWith("ok", string(r))
 	case Error:
 		return tableWith("err", string(r))
@@ -162,7 +164,7 @@ func fromLua(v lua.LValue) any {
 			return Error(text.String())
 		}
 		if text := v.RawGetString("ok"); text != lua.LNil {
-			return status(text.String())
+			return resp.Status(text.String())
 		}
 		array := make([]any, 0, v.Len())
 		for i := 1; v.RawGetInt(i) != lua.LNil; i++ {

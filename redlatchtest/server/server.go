@@ -8,7 +8,6 @@ import (
 	"bufio"
 	"bytes"
 	"fmt"
-	"strconv"
 	"strings"
 	"time"
 
@@ -17,6 +16,7 @@ import (
 	lua "github.com/yuin/gopher-lua"
 
 	"github.com/redlatch/redlatch/core"
+	"github.com/redlatch/redlatch/internal/resp"
 )
 
 // A Server is one Redis server. It is not safe for concurrent use. Its fields may be changed between commands.
@@ -37,6 +37,7 @@ type Server struct {
 	syncedAt time.Time    // the time that miniredis believes it is
 	peer     *server.Peer // the only client; its replies go to output
 	output   bytes.Buffer
+	replies  *bufio.Reader // reads output
 
 	lua     *lua.LState
 	scripts map[string]*lua.FunctionProto // by SHA-1 digest
@@ -59,6 +60,7 @@ func New(now func() time.Time) *Server {
 
 	s.Server().SetPreHook(s.intercept)
 	s.peer = server.NewPeer(bufio.NewWriter(&s.output))
+	s.replies = bufio.NewReader(&s.output)
 	s.SetTime(start)
 	s.openLua()
 	return s
@@ -101,11 +103,8 @@ func (e Error) Is(target error) bool {
 	return target == core.ErrNoScript && strings.HasPrefix(string(e), "NOSCRIPT ")
 }
 
-// A status is a reply such as OK. Only scripts can tell it from a string.
-type status string
-
 func statusToString(reply any) any {
-	if text, ok := reply.(status); ok {
+	if text, ok := reply.(resp.Status); ok {
 		return string(text)
 	}
 	return reply
@@ -119,10 +118,13 @@ func (s *Server) runCommand(command []string) any {
 		}
 	}
 
-	s.output.Reset()
 	s.Server().Dispatch(s.peer, command)
 	s.peer.Flush()
-	reply, _ := parseReply(s.output.Bytes())
+	reply, err := resp.ReadKeepingStatus(s.replies)
+	must(err)
+	if text, ok := reply.(resp.Error); ok {
+		return Error(text)
+	}
 	return reply
 }
 
@@ -142,34 +144,4 @@ func (s *Server) intercept(peer *server.Peer, name string, args ...string) (hand
 		return false
 	}
 	return true
-}
-
-// parseReply returns the RESP2 reply at the start of data, and the bytes that follow it. The parser of
-// miniredis will not do, because it cannot tell a status from a string.
-func parseReply(data []byte) (reply any, rest []byte) {
-	header, rest, _ := bytes.Cut(data, []byte("\r\n"))
-	kind, text := header[0], string(header[1:])
-	n, _ := strconv.ParseInt(text, 10, 64)
-
-	switch {
-	case kind == '+':
-		return status(text), rest
-	case kind == '-':
-		return Error(text), rest
-	case kind == ':':
-		return n, rest
-	case n < 0:
-		return nil, rest
-	case kind == '$':
-		return string(rest[:n]), rest[n+2:]
-	case kind == '*':
-		array := make([]any, n)
-		for i := range array {
-			array[i], rest = parseReply(rest)
-			array[i] = statusToString(array[i])
-		}
-		return array, rest
-	default:
-		panic(fmt.Sprintf("server: cannot parse the reply %q", data))
-	}
 }
