@@ -64,7 +64,7 @@ func (e *env) connectThroughProxy(addr string) (core.Scripter, *proxy.Proxy) {
 	p.Record()
 
 	s := e.dial(e.t, p.Addr())
-	e.t.Cleanup(p.Mend) // closing a client may need a round trip
+	e.t.Cleanup(p.Heal) // closing a client may need a round trip
 	return s, p
 }
 

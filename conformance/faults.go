@@ -92,7 +92,7 @@ func testLostReply(e *env) {
 		e.releaseWithRetries(lease)
 		e.waitFor("the reply to Release to be dropped", func() bool { return us.stats().Dropped > before+1 })
 		e.release(e.lock(c.theirs))
-		us.onEachProxy((*proxy.Proxy).Mend)
+		us.onEachProxy((*proxy.Proxy).Heal)
 	}
 }
 

@@ -95,7 +95,7 @@ func (e *env) startProvider(p *process, opts redlatch.Options) *process {
 	p.Provider, err = redlatch.New(&opts, p.nodes...)
 	e.must(err, "redlatch.New")
 	e.t.Cleanup(func() {
-		p.onEachProxy((*proxy.Proxy).Mend)
+		p.onEachProxy((*proxy.Proxy).Heal)
 		_ = p.Close() // the case has checked the releases that matter to it
 	})
 	return p

@@ -186,8 +186,8 @@ func (p *Proxy) DropReply() { p.update(func() { p.dropNextReply = true }) }
 // uses a separate connection, and the second is forwarded once the server has replied to the first.
 func (p *Proxy) Duplicate(on bool) { p.update(func() { p.duplicate = on }) }
 
-// Mend ends all faults. Connections that were cut or forgotten stay so.
-func (p *Proxy) Mend() {
+// Heal ends all faults. Connections that were cut or forgotten stay so.
+func (p *Proxy) Heal() {
 	p.Resume()
 	p.endVanish()
 	p.update(func() {

@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// Vanish makes attempts to connect hang, as if no machine had the address, until Mend is called. Existing
+// Vanish makes attempts to connect hang, as if no machine had the address, until Heal is called. Existing
 // connections keep working.
 func (p *Proxy) Vanish() error {
 	if err := p.setBacklog(0); err != nil {

@@ -99,7 +99,7 @@ func (r *round) processFaults(p *process) schedule {
 // linkFaults are the faults between one process and one server.
 func linkFaults(link *proxy.Proxy) schedule {
 	lasting := func(name string, begin func(), end ...func()) fault {
-		end = append(end, link.Mend)
+		end = append(end, link.Heal)
 		return fault{name: name, maxDuration: 3 * expiry / 2, begin: infallible(begin), end: infallible(end...)}
 	}
 	cut := func() { link.Cut() }
