@@ -108,3 +108,22 @@ func anchors(document string) (all []string) {
 	}
 	return all
 }
+
+func TestDocumentsCiteTestsThatExist(t *testing.T) {
+	var tests string
+	for _, pattern := range []string{"*_test.go", "*/*_test.go", "*/*/*_test.go"} {
+		for _, path := range glob(t, pattern) {
+			tests += readFile(t, path)
+		}
+	}
+
+	citation := regexp.MustCompile("`(Test[A-Z]\\w+)`")
+	for _, document := range append(glob(t, "*.md"), glob(t, "docs/*.md")...) {
+		for _, match := range citation.FindAllStringSubmatch(readFile(t, document), -1) {
+			name := match[1]
+			if name != "TestOnBorrow" && !strings.Contains(tests, "\nfunc "+name+"(") { // the former is redigo's
+				t.Errorf("%s cites %s, which does not exist", document, name)
+			}
+		}
+	}
+}
