@@ -33,7 +33,8 @@ func (p *Provider) Mutex(name string) *Mutex { return redlock.NewMutex(p.client,
 func (p *Provider) RWMutex(name string) *RWMutex { return redlock.NewRWMutex(p.client, name) }
 
 // Semaphore returns the semaphore with the given name and number of permits. It uses only the provider's
-// first node, so all processes that share it must list the same node first. See [semaphore.New].
+// first node, so all processes that share it must list the same node first. It must not have the same
+// name as a mutex. See [semaphore.New].
 func (p *Provider) Semaphore(name string, limit int) (*Semaphore, error) {
 	return semaphore.New(p.client, name, limit)
 }
@@ -45,8 +46,9 @@ func (p *Provider) Client() *core.Client { return p.client }
 const pingLockName = "redlatch:ping"
 
 // Ping reports whether the provider can acquire locks right now, for use in a readiness probe. It acquires
-// and releases a read lock named "redlatch:ping", so it also detects a read-only replica, a full server and
-// a missing permission. It succeeds if a majority of the nodes works, although semaphores need the first.
+// and releases a read lock named "redlatch:ping", so it also detects a read-only replica, a server at
+// maxmemory and a missing permission. It succeeds if a majority of the nodes works. Semaphores also need the
+// first node, which Ping does not check separately.
 func (p *Provider) Ping(ctx context.Context) error {
 	lease, err := p.RWMutex(pingLockName).TryRLock(ctx)
 	if err != nil {
@@ -59,6 +61,7 @@ func (p *Provider) Ping(ctx context.Context) error {
 // provider. See [core.Client.Shutdown].
 func (p *Provider) Shutdown(ctx context.Context) error { return p.client.Shutdown(ctx) }
 
-// Close ends all waiting calls and all leases, and releases their locks. It leaves the Redis clients open.
-// See [core.Client.Close].
+// Close ends all waiting calls and all leases, and releases their locks. A lock that [Do] is using is released
+// when its function returns, and any other lock with a fixed TTL is left to expire. Close leaves the Redis
+// clients open. See [core.Client.Close].
 func (p *Provider) Close() error { return p.client.Close() }

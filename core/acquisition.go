@@ -68,6 +68,16 @@ func (r *Resource) NewAcquisition() *Acquisition {
 	return a
 }
 
+// Successor returns an acquisition with a fresh ID that continues a's wait: it keeps the time waited so far
+// and the claim window.
+func (a *Acquisition) Successor() *Acquisition {
+	next := a.resource.NewAcquisition()
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	next.created, next.missedTurns = a.created, a.missedTurns
+	return next
+}
+
 // ID returns the ID under which the nodes store the acquisition.
 func (a *Acquisition) ID() string { return a.id }
 
@@ -283,7 +293,7 @@ func (e *extension) completed(r result) {
 	if reply.Status == revoked {
 		reply.Status = Refused
 		if holder := a.holder.Load(); holder != nil {
-			holder.revoked()
+			holder.handleRevocation()
 		}
 	}
 	if reply.Status == Failed && e.failures == 0 && a.ctx.Err() == nil {
@@ -311,8 +321,8 @@ func (e *extension) completed(r result) {
 // since the last call.
 func (a *Acquisition) Await(ctx context.Context, limit time.Duration) (notified bool) {
 	notifier := a.resource.client.notifier
-	notifier.retain()
-	defer notifier.release()
+	notifier.addUser()
+	defer notifier.removeUser()
 
 	delay := notifier.pollDelay()
 	if limit > 0 {
@@ -350,7 +360,7 @@ func (a *Acquisition) receive(verb string) {
 		a.notified.Store(true)
 		signal(a.wakeup)
 	case verb == ids.Request && holder != nil:
-		holder.releaseRequested()
+		holder.handleReleaseRequest()
 	case verb == ids.Check && holder != nil:
 		go func() { _ = holder.confirm(a.ctx) }() // it ends the lease if the lock is gone
 	}
@@ -363,7 +373,7 @@ func (a *Acquisition) listen() {
 	if !a.listening && a.ctx.Err() == nil {
 		a.listening = true
 		a.registerLocked()
-		a.resource.client.notifier.retain()
+		a.resource.client.notifier.addUser()
 	}
 }
 
@@ -385,7 +395,7 @@ func (a *Acquisition) Stop() {
 		notifier.unregister(a)
 	}
 	if a.listening {
-		notifier.release()
+		notifier.removeUser()
 	}
 	a.registered, a.listening = false, false
 }

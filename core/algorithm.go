@@ -1,11 +1,9 @@
 package core
 
-import (
-	"context"
-	"time"
-)
+import "context"
 
-// An Algorithm decides what the replies of a lock's nodes add up to. It must be safe for concurrent use.
+// An Algorithm decides from the nodes' replies whether a lock has been acquired, extended or released. It must
+// be safe for concurrent use.
 type Algorithm interface {
 	// TryAcquire acquires the lock without waiting for other holders. If it fails, it has released
 	// every [Acquisition] that it created. Its error is [ErrNotAcquired], ctx's error, or wraps the
@@ -53,84 +51,4 @@ type Grant interface {
 	// returns waits for the outcome, which wraps [ErrLost] if the lock was already gone. If that
 	// function returns its context's error, it can be called again to go on waiting.
 	Release(req ReleaseRequest) (wait func(context.Context) error)
-}
-
-// Status is a node's verdict on a request. The values match those in lua/prelude.lua.
-type Status int
-
-const (
-	Failed  Status = iota - 1 // the node did not reply, or replied with an error
-	Refused                   // the acquisition does not hold the lock and is not queued
-	OK                        // the acquisition holds the lock, or held it until this release
-	Queued                    // the acquisition is waiting in the node's queue
-
-	// revoked is reported to algorithms as Refused, once the lease has been ended.
-	revoked
-)
-
-// A Reply is one node's response to a request of an [Acquisition].
-type Reply struct {
-	Node   int
-	Status Status
-	Err    *NodeError // set if Status is Failed
-	SentAt Instant    // the node ran the request after this
-
-	// Set if Acquire returned OK.
-	Token int64 // the last of the tokens that the node issued
-	Slot  int   // -1 if the kind has no slots
-
-	// Set if Status is Queued.
-	Ticket     int64         // determines the order of the queue
-	Position   int           // 1 for the first waiter
-	NextExpiry time.Duration // when a holder expires; negative if that is unknown
-	wasQueued  bool          // the node already had the queue entry
-}
-
-// decode turns the result of a script into a reply.
-func (n *node) decode(r result) Reply {
-	failed := func(err error) Reply { return Reply{Node: n.index, Status: Failed, Err: n.wrap(err)} }
-	if r.err != nil {
-		return failed(r.err)
-	}
-
-	fields, count := integers(r.value)
-	reply := Reply{Node: n.index, Status: Status(fields[0]), SentAt: r.sentAt, Slot: -1}
-	switch {
-	case count == 0, reply.Status < Refused, reply.Status > revoked:
-		return failed(unexpectedReply(r.value))
-	case reply.Status == OK && r.replicationErr != nil:
-		return failed(r.replicationErr)
-	case reply.Status == OK:
-		reply.Token = fields[1]
-		if count > 2 {
-			reply.Slot = int(fields[2])
-		}
-	case reply.Status == Queued:
-		reply.Ticket, reply.Position = fields[1], int(fields[2])
-		reply.NextExpiry, reply.wasQueued = time.Duration(fields[3])*time.Millisecond, fields[4] == 1
-	}
-	return reply
-}
-
-// integers unpacks a reply that is an integer or a short array of integers. For any other reply, count
-// is 0.
-func integers(value any) (fields [5]int64, count int) {
-	array, isArray := value.([]any)
-	if !isArray {
-		array = []any{value}
-	}
-	if len(array) > len(fields) {
-		return fields, 0
-	}
-	for i, element := range array {
-		var isInteger bool
-		if fields[i], isInteger = element.(int64); !isInteger {
-			return fields, 0
-		}
-	}
-	return fields, len(array)
-}
-
-func unexpectedReply(value any) error {
-	return invalidf("unexpected reply %#v; check the adapter with package conformance", value)
 }

@@ -32,7 +32,7 @@ type batch struct {
 
 	// The remaining fields are guarded by batcher.mu.
 	timer       *time.Timer // runs checkProgress
-	holdsSlot   bool        // the batch counts toward batcher.inFlight
+	isCounted   bool        // the batch counts toward batcher.inFlight
 	transmits   int         // calls of transmit that have not finished
 	unanswered  int         // copies that may have reached the server, but were not answered
 	lastFailure error       // of a copy that failed
@@ -41,7 +41,7 @@ type batch struct {
 
 func (b *batcher) newBatchLocked(calls []*call) *batch {
 	b.lastSequence++
-	next := &batch{batcher: b, calls: calls, sequence: b.lastSequence, sentAt: time.Now(), holdsSlot: true, transmits: 1}
+	next := &batch{batcher: b, calls: calls, sequence: b.lastSequence, sentAt: time.Now(), isCounted: true, transmits: 1}
 
 	defaultDeadline := next.sentAt.Add(b.node.client.opts.Timeout)
 	for _, c := range calls {
@@ -178,7 +178,7 @@ func (b *batch) isOverdueLocked() bool {
 func (b *batch) retransmitLocked() {
 	q := b.batcher
 	if !q.pipelined {
-		b.freeSlotLocked() // one shard may have hung, and calls to the others must not wait for it
+		b.makeRoomLocked() // one shard may have hung, and calls to the others must not wait for it
 	}
 	if q.resends == tuning.MaxResendsInFlight {
 		return
@@ -259,13 +259,14 @@ func (b *batch) completeLocked() bool {
 	b.completed = true
 	b.timer.Stop()
 	b.cancel()
-	b.freeSlotLocked()
+	b.makeRoomLocked()
 	return true
 }
 
-func (b *batch) freeSlotLocked() {
-	if b.holdsSlot {
-		b.holdsSlot = false
+// makeRoomLocked stops counting the batch as in flight, so that another can be sent.
+func (b *batch) makeRoomLocked() {
+	if b.isCounted {
+		b.isCounted = false
 		b.batcher.inFlight--
 		b.batcher.startSenderLocked()
 	}

@@ -8,23 +8,23 @@ import (
 	"github.com/redlatch/redlatch/internal/tuning"
 )
 
-// A batcher turns concurrent calls into pipelines (automatic pipelining). A lone call is sent at
-// once. Calls that arrive while a sender is starting, or while the maximum number of batches is in
-// flight, share the next batch.
+// A batcher turns concurrent calls into pipelines (automatic pipelining). Each batch is sent by a
+// goroutine of its own, called a sender. A lone call is sent at once. Calls that arrive while a sender
+// is starting, or while the maximum number of batches is in flight, share the next batch.
 //
-// The queue is the only back-pressure in the library. Timeouts and lease validity count from when a
-// batch is sent, so time spent queued in this process is never blamed on the server.
+// Under overload, calls simply wait in the queue, which is unbounded. Timeouts and lease validity count
+// from when a batch is sent, so time spent queued in this process is never blamed on the server.
 type batcher struct {
 	node         *node
-	pipelined    bool // if false, each batch is a single call, and they may go to different servers
+	pipelined    bool // if false, each batch is one call, and different calls may go to different shards
 	maxBatchSize int
 	maxInFlight  int
 
 	mu             sync.Mutex
 	queue          []*call
-	inFlight       int  // batches that occupy a slot, including one that a sender is about to take
+	inFlight       int  // batches being sent, including the one that a starting sender will take
 	senderStarting bool // a sender will take the next batch from the queue, so no other is needed
-	resends        int  // retransmissions that have not returned from the client
+	resends        int  // retransmissions that have not returned from the Redis client
 
 	lastSequence   uint64    // the number of the last batch that was sent
 	newestAnswered uint64    // the highest number of a batch that was answered

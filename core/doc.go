@@ -15,9 +15,10 @@
 // # For authors of locks
 //
 // A kind of lock has two parts. Its [Kind] is a few Lua functions that say who may hold it at the
-// same time on one node. Its [Algorithm] decides what the replies of the nodes add up to, and
-// obtains those replies through an [Acquisition]. A [Resource] ties both to a name and adds
-// everything else: queuing, extension, events and errors. Package semaphore is a short example.
+// same time on one node. Its [Algorithm] gets the nodes' replies through an [Acquisition], and
+// decides whether the lock is held. A [Resource] ties both to a name and adds everything else:
+// queuing, extension, events and errors. Package semaphore is a short example. For a lock on a
+// majority of the nodes, start from redlock.MutexSpec and replace its Kind.
 // This part of the API may change in any minor version.
 //
 // # Reading the code

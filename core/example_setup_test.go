@@ -7,7 +7,7 @@ import (
 	"github.com/redlatch/redlatch"
 )
 
-// The examples take these for granted, because this module has no Redis client. They are in a file of their own,
+// The examples use these placeholders, because this module has no Redis client. They are in a file of their own,
 // so that pkg.go.dev does not offer to run the examples that use them.
 var (
 	locks *redlatch.Provider

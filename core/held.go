@@ -26,13 +26,13 @@ type heldLock struct {
 	current *lockLease
 	timer   *time.Timer // runs tick at extendAt or at deadline
 
-	deadline  Instant   // a quorum keeps the lock at least until then; never moves once it has passed
+	deadline  Instant   // a quorum keeps the lock at least until then; never extended once it has passed
 	extendAt  Instant   // when the next automatic extension is due
 	extending bool      // an automatic extension is in flight
 	version   int64     // numbers the calls of Lease.Extend
 	holdUntil time.Time // the end of the minimum hold time
 
-	tokenWasUsed bool  // the application has read the token of a lease that has ended
+	tokenWasUsed bool  // the application has read, or may yet read, the token of a lease that has ended
 	stopped      bool  // the last lease has ended, and the lock is no longer extended
 	loss         error // why mutual exclusion ended early; nil if it did not
 	released     bool  // the release has been sent
@@ -87,7 +87,8 @@ func (h *heldLock) resetTimerLocked(now Instant) {
 func (h *heldLock) checkClocks() {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.resetTimerLocked(h.checkDeadlineLocked())
+	now := h.checkDeadlineLocked()
+	h.resetTimerLocked(now)
 }
 
 // tick ends the lease if its deadline has passed, and otherwise extends it if that is due.
@@ -95,7 +96,9 @@ func (h *heldLock) tick() {
 	h.mu.Lock()
 	now := h.checkDeadlineLocked()
 	isDue := !h.stopped && h.extensionIsScheduledLocked() && now.until(h.extendAt) <= 0
-	h.extending = h.extending || isDue
+	if isDue {
+		h.extending = true
+	}
 	h.resetTimerLocked(now)
 	req := ExtendRequest{ttl: h.resource.timing.ttl, token: h.lastToken, retryUntil: h.deadline.monotonic}
 	h.mu.Unlock()
@@ -103,8 +106,8 @@ func (h *heldLock) tick() {
 		return
 	}
 
-	// This returns when it has succeeded or its time is over, so there is no error to handle. By then the
-	// lease has ended, unless Confirm has renewed it meanwhile.
+	// This retries until it succeeds, the lock is lost or the deadline passes. The lease ends by itself in the
+	// last two cases, unless Confirm has renewed it meanwhile, so there is no error to handle.
 	ctx, cancel := context.WithDeadline(h.acquisition.ctx, req.retryUntil)
 	defer cancel()
 	_ = h.extend(ctx, req, h.renewLocked)
@@ -152,7 +155,8 @@ func (h *heldLock) renewLocked(sentAt, now Instant) {
 	if deadline.Before(h.deadline) {
 		return // a concurrent extension was sent later
 	}
-	h.current.emitLocked(observe.Event{Kind: observe.Extended, Validity: now.until(h.deadline)})
+	leftBeforeExtension := now.until(h.deadline)
+	h.current.emitLocked(observe.Event{Kind: observe.Extended, Validity: leftBeforeExtension})
 	h.deadline, h.extendAt = deadline, sentAt.add(timing.cadence)
 }
 
@@ -178,7 +182,7 @@ func (h *heldLock) checkDeadlineLocked() Instant {
 		return now
 	}
 
-	if now.Before(h.deadline) {
+	if onlyByWallClock := now.Before(h.deadline); onlyByWallClock {
 		err := fmt.Errorf("%w: the machine was suspended past the deadline, or its clock was set forward", ErrLost)
 		h.deadline = now.add(now.until(h.deadline)) // or setting the clock back would make the lease seem valid again
 		h.loseLocked(observe.Clock, err, now)
@@ -193,9 +197,9 @@ func (h *heldLock) checkDeadlineLocked() Instant {
 	return now
 }
 
-// revoked ends the lease because a node has reported that an operator revoked it. The holder may still
-// be working, so the lock is not released until the holder says so.
-func (h *heldLock) revoked() {
+// handleRevocation ends the lease because a node has reported that an operator revoked it. The holder may
+// still be working, so the lock stays taken until the holder releases it or it expires.
+func (h *heldLock) handleRevocation() {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if now := h.checkDeadlineLocked(); !h.stopped {
@@ -203,7 +207,7 @@ func (h *heldLock) revoked() {
 	}
 }
 
-func (h *heldLock) releaseRequested() {
+func (h *heldLock) handleReleaseRequest() {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if !h.stopped && h.current.signalReleaseRequested() {
@@ -249,7 +253,8 @@ func (h *heldLock) sendReleaseLocked() (wait func(context.Context) error) {
 	return h.grant.Release(ReleaseRequest{tokenWasUsed: h.tokenWasUsed, holdUntil: h.holdUntil})
 }
 
-// close ends the lease because the client is closing, and releases the lock if that is safe.
+// close ends the lease because the client is closing. It also releases the lock, unless Run is using it or
+// its TTL is fixed.
 func (h *heldLock) close() error {
 	h.mu.Lock()
 	now := h.checkDeadlineLocked()

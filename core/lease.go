@@ -116,7 +116,8 @@ func (l *Lease) check() error {
 }
 
 // Context returns a context that ends when the lease does. Its [context.Cause] then wraps [ErrLost] or
-// [ErrReleased].
+// [ErrReleased]. If the nodes stop replying, that happens at [Lease.ValidUntil]: one Expiry after the last
+// successful extension was sent, less 1% and 2 ms for clock drift.
 //
 // It has the values of the context that was passed to Lock, and carries the lease (see [FromContext]),
 // but it does not end with that context. For work that must also stop with its caller, use [Lease.Bind].

@@ -21,7 +21,8 @@ type Locker interface {
 	Name() string
 
 	// Lock waits until the lock is acquired or ctx ends. If it would wait for a lease that ctx carries,
-	// it returns [ErrDeadlock] at once.
+	// it returns [ErrDeadlock] at once. If ctx ends just as the lock is granted, Lock may still return
+	// a lease, which must be released as usual.
 	Lock(ctx context.Context) (*Lease, error)
 
 	// TryLock acquires the lock without waiting. Its error wraps [ErrNotAcquired] if another client

@@ -156,7 +156,7 @@ func (l *lockLease) holdAtMost(d time.Duration) {
 		l.overdueTimer.Stop()
 	}
 
-	// The holder may still be working then, so the lock is not released until the holder says so.
+	// The holder may still be working then, so the lock stays taken until the holder releases it or it expires.
 	l.overdueTimer = time.AfterFunc(time.Until(l.acquiredAt.Add(d)), func() {
 		h.mu.Lock()
 		defer h.mu.Unlock()

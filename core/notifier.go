@@ -27,7 +27,7 @@ type notifier struct {
 
 	mu           sync.Mutex
 	acquisitions map[string]*Acquisition // by ID
-	users        int                     // calls of retain without a release
+	users        int                     // calls of addUser without a removeUser
 	unsubscribe  context.CancelFunc      // nil while there are no subscriptions
 	idleTimer    *time.Timer             // runs stopIfIdle
 }
@@ -48,8 +48,8 @@ func (n *notifier) pollDelay() time.Duration {
 	return delay
 }
 
-// retain opens the subscriptions, and keeps them open until the matching call of release.
-func (n *notifier) retain() {
+// addUser opens the subscriptions, and keeps them open until the matching call of removeUser.
+func (n *notifier) addUser() {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.users++
@@ -68,15 +68,17 @@ func (n *notifier) retain() {
 	}
 }
 
-func (n *notifier) release() {
+func (n *notifier) removeUser() {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.users--
-	switch {
-	case n.users > 0:
-	case n.idleTimer == nil:
+	if n.users > 0 {
+		return
+	}
+
+	if n.idleTimer == nil {
 		n.idleTimer = time.AfterFunc(tuning.SubscriptionIdleTimeout, n.stopIfIdle)
-	default:
+	} else {
 		n.idleTimer.Reset(tuning.SubscriptionIdleTimeout)
 	}
 }
@@ -147,21 +149,21 @@ func (s *subscription) run(ctx context.Context) {
 
 	for failures := 0; ctx.Err() == nil; failures++ {
 		start := time.Now()
-		err := s.listen(ctx)
+		err := s.subscribeOnce(ctx)
 		if ctx.Err() != nil {
 			err = nil
 		}
 		s.setDown(err)
 
-		if time.Since(start) > tuning.MaxBackoff {
+		if wasStable := time.Since(start) > tuning.MaxBackoff; wasStable {
 			failures = 0
 		}
 		backoff.Sleep(ctx, backoff.Delay(0, failures))
 	}
 }
 
-// listen subscribes once, and returns the reason that the subscription ended.
-func (s *subscription) listen(ctx context.Context) (err error) {
+// subscribeOnce subscribes, and returns the reason that the subscription ended.
+func (s *subscription) subscribeOnce(ctx context.Context) (err error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	defer recoverAdapterPanic(&err)
@@ -185,17 +187,18 @@ func (s *subscription) monitor(ctx context.Context, cancel context.CancelCauseFu
 	channel := s.notifier.channel
 	heartbeat := call{ctx: ctx, script: publishScript, keys: []string{channel}, args: []string{channel, ids.Heartbeat}}
 
-	published := false
+	awaitingHeartbeat := false
 	for backoff.Sleep(ctx, tuning.HeartbeatInterval+s.node.health.smoothedRoundTrip()) {
-		if published && !s.received.Load() {
+		if awaitingHeartbeat && !s.received.Load() {
 			cancel(errSilentSubscription)
 			return
 		}
 
-		published = false
+		awaitingHeartbeat = false
 		if !s.received.Swap(false) && s.notifier.inUse() {
 			err := s.node.sendAndWait(requestLane, heartbeat).err
-			if published = err == nil; !published && ctx.Err() == nil {
+			awaitingHeartbeat = err == nil
+			if err != nil && ctx.Err() == nil {
 				s.setDown(err) // wake-ups would not get through either
 			}
 		}

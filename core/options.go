@@ -43,9 +43,9 @@ type Options struct {
 	// until it has been up for this long, by which time every lock that it forgot has expired. The
 	// Redis user needs the INFO command.
 	//
-	// All clients of a lock must use the same value. While the lock is in use, a client with another
-	// value gets [ErrInvalid]. It must be at least 7 s, and at least the Expiry or TTL of every lock.
-	// The default is no guard.
+	// All clients of a lock must use the same value. While a client with a guard is using the lock,
+	// clients with another value or with none get [ErrInvalid]. It must be at least 7 s, and at least
+	// the Expiry or TTL of every lock. The default is no guard.
 	RestartGuard time.Duration
 
 	// TokenRetention is how long the nodes remember a lock's last fencing token. Tokens follow the

@@ -16,16 +16,22 @@ import (
 // A Spec describes one way of holding a lock: a mutex, one side of a reader-writer lock, or some
 // permits of a semaphore.
 type Spec struct {
-	Type      string // for errors and events: "mutex", "rw" or "semaphore"
+	// Type is "mutex", "rw" or "semaphore" for this module's locks. It appears in errors and events, and
+	// locks of different types are never the same lock.
+	Type      string
 	Kind      *Kind
 	Algorithm Algorithm
 
-	Mode     string // passed to the kind's rules; must not be empty or contain a space
-	ModeInID bool   // IDs start with Mode, so that the rules can tell holders apart
-	Fenced   bool   // holders get fencing tokens
+	// Mode is all that the kind's rules learn about a holder, so it must encode any limit. Specs of one
+	// kind that differ must have different modes. It must not be empty or contain a space.
+	Mode string
+
+	ModeInID bool // IDs start with Mode, so that the rules can tell holders apart
+	Fenced   bool // holders get fencing tokens
 
 	// Capacity is how much room the lock has, and Weight how much of it one holder takes. A mutex has
-	// 1 and 1, and a reader has a Weight of 0.
+	// 1 and 1, and a reader has a Weight of 0. They do not enforce anything, but decide how many of a
+	// process's callers wait on the nodes at once.
 	Capacity, Weight int
 
 	// FirstNodeOnly restricts the lock to the client's first node.
@@ -52,8 +58,12 @@ type Resource struct {
 const numCommonKeys = 4
 
 // NewResource returns the lock with the given name, which may be any string. It does not contact the
-// nodes. spec must not be modified afterwards.
+// nodes. spec must not be modified afterwards. NewResource panics if its Weight exceeds its Capacity.
 func (c *Client) NewResource(spec *Spec, name string) *Resource {
+	if spec.Weight > spec.Capacity {
+		panic(fmt.Sprintf("redlatch: Spec.Weight is %d, but Spec.Capacity is only %d", spec.Weight, spec.Capacity))
+	}
+
 	r := &Resource{client: c, spec: spec, name: name, nodes: c.nodes, timing: &c.timing}
 	if spec.FirstNodeOnly {
 		r.nodes = c.nodes[:1]

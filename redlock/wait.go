@@ -58,7 +58,7 @@ func (w *waiter) Await(ctx context.Context) (notified bool) {
 // continues with a new acquisition.
 func (w *waiter) relinquish(ctx context.Context, held []int) {
 	previous := w.acquisition
-	w.acquisition = w.resource.NewAcquisition()
+	w.acquisition = previous.Successor()
 
 	// A waiter that cannot reach a majority goes to the back. With the lowest ticket it would get the same
 	// nodes again and again, although other waiters may need them.

@@ -5,6 +5,7 @@ package redlock_test
 import (
 	"cmp"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/redlatch/redlatch/core"
@@ -83,6 +84,8 @@ func TestWaiterRelinquishesAMinority(t *testing.T) {
 		requeue := attempts[slices.IndexFunc(attempts, func(c fake.Call) bool { return c.ID() != oldID })]
 		want.Equal(t, "time of the new ID", requeue.At, 12*ms)
 		want.Equal(t, "ticket of the new ID", requeue.Arg(acquireTicket), "5")
+		const acquireEntry = 6
+		want.Equal(t, "ms waited so far", strings.Fields(requeue.Arg(acquireEntry))[2], "12")
 		for _, node := range nodes {
 			want.Equal(t, "releases", node.Millis("release"), []int{32})
 			want.Equal(t, "released ID", node.Last("release").ID(), oldID)

@@ -18,7 +18,8 @@ import (
 
 const ms = time.Millisecond
 
-// newSemaphore returns a semaphore with three permits, whose waiters poll every 100 ms.
+// newSemaphore returns a semaphore with three permits, on a node without Pub/Sub. Its waiters
+// therefore poll every 100 ms.
 func newSemaphore(t *testing.T) (*semaphore.Semaphore, *fake.Node) {
 	node := fake.NewNode()
 	s, err := semaphore.New(fake.NewClient(t, nil, node.Basic()), "s", 3)
@@ -46,7 +47,7 @@ func TestNumbersOfPermitsAreChecked(t *testing.T) {
 	want.ErrorContains(t, err, "the limit is 0")
 }
 
-func TestWhatEachMethodSends(t *testing.T) {
+func TestEachMethodSendsItsModeAndTTL(t *testing.T) {
 	fake.Run(t, func(t *testing.T) {
 		s, node := newSemaphore(t)
 		s, err := s.With(core.LockOptions{Expiry: time.Second})
@@ -59,7 +60,8 @@ func TestWhatEachMethodSends(t *testing.T) {
 				want.NoError(t, err)
 				want.Equal(t, "token", lease.Token(), 7)
 				want.Equal(t, "slot", lease.Slot(), 2)
-				want.Equal(t, "arguments", node.Last("acquire").Args[1:5], []string{mode, "1000", "6000", "1"})
+				const ttl, ttlPlusRetention, tokens = "1000", "6000", "1"
+				want.Equal(t, "arguments", node.Last("acquire").Args[1:5], []string{mode, ttl, ttlPlusRetention, tokens})
 				want.Equal(t, "has a queue entry", node.Last("acquire").Arg(6) != "", waits)
 			}
 		}
@@ -114,7 +116,8 @@ func TestTryAcquireFails(t *testing.T) {
 func TestWaiterKeepsItsTicketAndRetriesWhenAPermitExpires(t *testing.T) {
 	fake.Run(t, func(t *testing.T) {
 		s, node := newSemaphore(t)
-		expiresIn30ms := fake.Reply([]any{int(core.Queued), 5, 1, 30, 0})
+		const ticket, position, nextExpiry, wasQueued = 5, 1, 30, 0
+		expiresIn30ms := fake.Reply([]any{int(core.Queued), ticket, position, nextExpiry, wasQueued})
 		node.On("acquire", expiresIn30ms, fake.Loading, fake.Queue(5))
 
 		_, err := s.Acquire(fake.Timeout(t, 250*ms))
@@ -150,7 +153,7 @@ func TestReleaseReportsAMissingPermit(t *testing.T) {
 	})
 }
 
-func TestAvailable(t *testing.T) {
+func TestAvailableIsNeverNegative(t *testing.T) {
 	fake.Run(t, func(t *testing.T) {
 		s, node := newSemaphore(t)
 		for inUse, free := range map[int]int{0: 3, 1: 2, 5: 0} { // another client may have a higher limit

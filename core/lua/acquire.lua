@@ -1,7 +1,8 @@
 -- acquire.lua: grants the lock if it is available and nobody is ahead of the caller. Otherwise it
 -- queues or refuses the caller.
 --
--- Running it twice is harmless: the second run finds the same holder or the same queue entry.
+-- Running it twice is harmless: the second run finds the same holder or queue entry, and at most issues
+-- new tokens. Running it after the release takes the lock again; release.go cleans that up.
 --
 -- Replies {OK, token, slot}, {REFUSED}, or
 -- {QUEUED, ticket, position, ms until a holder expires, 1 if the caller was already queued}.
@@ -47,7 +48,7 @@ end
 local function takeLock()
   if holds(RESERVED_FOR .. id) then
     replace(RESERVED_FOR .. id, id, ttl)
-    if tonumber(ttl) < SHORT_TTL then openQueue().notifyFirst() end
+    if tonumber(ttl) < SHORT_TTL then openQueue().notifyFirst() end -- so that it retries when the TTL ends
   elseif holds(id) then
     replace(id, id, integer(math.max(ttl, timeLeft(id))))
   elseif redis.call('EXISTS', queueKey) == 0 and hasRoomFor(mode) then
@@ -58,7 +59,7 @@ local function takeLock()
   return true
 end
 
-if redis.call('EXISTS', holdersKey, queueKey) == 0 then
+if redis.call('EXISTS', holdersKey, queueKey) == 0 then -- a shortcut for a lock that is idle
   admit(id, mode, ttl)
 elseif not takeLock() then
   local queue, wasQueued = openQueue(), false
@@ -77,9 +78,13 @@ end
 -- client's proposal they issue the same token, which saves the client a second round.
 local token = 0
 if tokensWanted > 0 then
-  local floor = math.abs(proposedToken - now()) < MAX_PROPOSAL_SKEW and proposedToken or now()
-  token = math.max((lastToken or 0) + 1, floor) + tokensWanted - 1
-  redis.call('HSET', stateKey, 'token', integer(token), 'soleHolder', lastToken and '' or id)
+  local proposalIsPlausible = math.abs(proposedToken - now()) < MAX_PROPOSAL_SKEW
+  local minToken = proposalIsPlausible and proposedToken or now()
+  token = math.max((lastToken or 0) + 1, minToken) + tokensWanted - 1
+
+  -- If id is the only holder that stateKey has seen, release.lua may be able to delete the key.
+  local soleHolder = lastToken and '' or id
+  redis.call('HSET', stateKey, 'token', integer(token), 'soleHolder', soleHolder)
 
   -- The key must outlive the moment at which the clock overtakes the token.
   if token > now() then stateTTL = integer(stateTTL + math.ceil((token - now()) / 1000)) end
@@ -89,7 +94,7 @@ if guard then redis.call('HSET', stateKey, 'guard', guard) end
 local slot = onGrant and onGrant(mode, token)
 
 local isFirstToken = token > 0 and not lastToken
-if isFirstToken then
+if isFirstToken then -- the key has no TTL to compare with
   redis.call('PEXPIRE', stateKey, stateTTL)
 else
   keepKey(stateKey, stateTTL)

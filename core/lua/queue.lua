@@ -1,7 +1,8 @@
 -- queue.lua: the waiters of a lock.
 --
 -- queueKey is a sorted set of their IDs, scored by ticket. A new ticket is one more than the last,
--- as in Lamport's bakery algorithm, so the order does not depend on any clock.
+-- as in Lamport's bakery algorithm, so the order does not depend on any clock. Equal tickets are
+-- ordered by ID, which is the same on every node.
 --
 -- waitersKey is a hash from each ID to "<expiry time> <entry>". The entry comes from the client:
 --

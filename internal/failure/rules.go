@@ -20,7 +20,10 @@ var Rules = []Rule{
 	{"TRYAGAIN", Transient, true, "the lock's slot is being migrated"},
 	{"ASK", Transient, true, "the lock's slot is being migrated, and the client gave up following it"},
 	{"ERR Script attempted to access a non local key", Transient, true, "one of the lock's keys has just been migrated"},
-	{"ERR Lua script attempted to access a non local key", Transient, true, "one of the lock's keys has just been migrated (Redis 6)"},
+	{
+		"ERR Lua script attempted to access a non local key", Transient, true,
+		"one of the lock's keys has just been migrated (Redis 6)",
+	},
 	{"ERR Unable to execute command", Transient, true, "the lock's slot is being migrated, and some keys are missing"},
 	{"BUSY", Transient, false, "the server is running a slow script"},
 	{"ERR Script killed by user", Transient, false, "an operator ran SCRIPT KILL"},
