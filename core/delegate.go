@@ -11,57 +11,46 @@ import (
 	"github.com/redlatch/redlatch/observe"
 )
 
-// A delegate drives one [Waiter] on behalf of the callers in a localQueue.
+// A delegate drives one [Waiter] on behalf of the callers in a localQueue. It does not depend on any caller's
+// context: the queue cancels it when there are more delegates than callers.
 type delegate struct {
 	queue   *localQueue
-	waiter  Waiter          // created by the first attempt, outside Client.mu
+	waiter  Waiter
 	ctx     context.Context // canceled, with Client.mu held, when the delegate is no longer needed
 	cancel  context.CancelFunc
 	running sync.WaitGroup
 }
 
-func (q *localQueue) addDelegateLocked() *delegate {
+func (q *localQueue) startDelegateLocked() {
 	d := &delegate{queue: q}
 	d.ctx, d.cancel = context.WithCancel(context.Background())
+	q.delegates = append(q.delegates, d)
+
 	d.running.Add(1)
 	q.resource.client.userWork.add()
-	q.delegates = append(q.delegates, d)
-	return d
-}
-
-func (d *delegate) finish() {
-	d.running.Done()
-	d.queue.resource.client.userWork.done()
+	go d.run()
 }
 
 // run makes attempts until one succeeds or the delegate is canceled.
 func (d *delegate) run() {
-	if !d.attempt(d.ctx, d.tokens()) {
-		d.keepTrying()
-	}
-}
+	r := d.queue.resource
+	defer r.client.userWork.done()
+	defer d.running.Done()
 
-// startInline is like "go d.run()", but makes the first attempt on the goroutine of a caller. Most locks are
-// free, so that usually saves a goroutine. The attempt ends early if the caller's context does.
-func (d *delegate) startInline(callerCtx context.Context) {
-	ctx, cancel := context.WithCancel(callerCtx)
-	defer cancel()
-	defer context.AfterFunc(d.ctx, cancel)() // others may be waiting for a canceled delegate to finish
+	d.waiter = r.spec.Algorithm.NewWaiter(r)
+	for {
+		acquired, err := d.waiter.Attempt(d.ctx, d.tokens())
+		if err == nil {
+			d.deliver(acquired)
+			return
+		}
 
-	if !d.attempt(ctx, d.queue.resource.Tokens()) {
-		go d.keepTrying()
-	}
-}
-
-// keepTrying is the rest of run after an unsuccessful attempt.
-func (d *delegate) keepTrying() {
-	for d.await() {
-		if d.attempt(d.ctx, d.tokens()) {
+		d.blocked(err)
+		if !d.await() {
+			d.waiter.Leave()
 			return
 		}
 	}
-	d.waiter.Leave()
-	d.finish()
 }
 
 // await blocks until another attempt may succeed, and returns false if the delegate is canceled.
@@ -75,30 +64,16 @@ func (d *delegate) await() bool {
 	return d.ctx.Err() == nil
 }
 
-// attempt asks for the lock once. If that succeeds, it gives the lease to the caller at the front of the
-// queue, finishes the delegate and returns true.
-func (d *delegate) attempt(ctx context.Context, tokens int) bool {
-	r := d.queue.resource
-	if d.waiter == nil {
-		d.waiter = r.spec.Algorithm.NewWaiter(r)
-	}
-
-	acquired, err := d.waiter.Attempt(ctx, tokens)
-	if err != nil {
-		if ctx.Err() == nil {
-			d.blocked(err)
-		}
-		return false
-	}
-
-	defer d.finish()
-	if c, cohort := d.takeCaller(acquired); c != nil {
-		lease, err := r.hold(acquired, c, cohort)
-		c.ready <- outcome{lease, err}
-	} else {
+// deliver gives the acquired lock to the caller at the front of the queue, or releases it if there is none.
+func (d *delegate) deliver(acquired Acquired) {
+	c, cohort := d.takeCaller(acquired)
+	if c == nil {
 		d.waiter.Leave()
+		return
 	}
-	return true
+
+	lease, err := d.queue.resource.hold(acquired, c, cohort)
+	c.ready <- outcome{lease, err}
 }
 
 // tokens returns how many fencing tokens the next attempt should ask for. It is more than one if the lock

@@ -58,13 +58,9 @@ func (r *Resource) wait(c *caller) (*Lease, error) {
 	if err := checkDeadlock(c.ctx, r); err != nil {
 		return nil, err
 	}
-	q, first, err := r.enqueue(c)
+	q, err := r.enqueue(c)
 	if err != nil {
 		return nil, err
-	}
-
-	if first != nil {
-		first.startInline(c.ctx)
 	}
 
 	select {
@@ -75,9 +71,8 @@ func (r *Resource) wait(c *caller) (*Lease, error) {
 	}
 }
 
-// enqueue adds c to the lock's queue. If it has to create the queue, it also returns the queue's first
-// delegate, which the caller must run.
-func (r *Resource) enqueue(c *caller) (q *localQueue, first *delegate, err error) {
+// enqueue adds c to the lock's queue, which it creates if necessary.
+func (r *Resource) enqueue(c *caller) (*localQueue, error) {
 	t := r.timing
 	key := queueKey{r.keys[0], r.spec.Kind, r.spec.Mode, t.ttl, t.cadence, t.minValidity, solo.Requested(c.ctx)}
 	c.ready = make(chan outcome, 1)
@@ -86,21 +81,20 @@ func (r *Resource) enqueue(c *caller) (q *localQueue, first *delegate, err error
 	client.mu.Lock()
 	defer client.mu.Unlock()
 	if client.draining.Load() {
-		return nil, nil, errClientClosed
+		return nil, errClientClosed
 	}
 
-	q = client.queues[key]
+	q := client.queues[key]
 	if q == nil {
 		q = &localQueue{key: key, resource: r}
 		client.queues[key] = q
-		first = q.addDelegateLocked()
 	}
 	c.element = q.callers.PushBack(c)
 	if q.reason == ErrNotAcquired { // it is stored unwrapped
 		q.markContendedLocked()
 	}
 	q.rebalanceLocked()
-	return q, first, nil
+	return q, nil
 }
 
 // leave removes a caller whose context has ended.
@@ -154,7 +148,7 @@ func (q *localQueue) rebalanceLocked() (canceled []*delegate) {
 		d.cancel()
 	}
 	for len(q.delegates) < demand {
-		go q.addDelegateLocked().run()
+		q.startDelegateLocked()
 	}
 
 	if client := q.resource.client; q.callers.Len() == 0 && q.cohort == nil && client.queues[q.key] == q {
