@@ -51,7 +51,7 @@ func inspectMutex(t *testing.T, reports ...fake.Handler) *admin.State {
 	return state
 }
 
-func fromNow(millis time.Duration) time.Time { return time.Now().Add(millis * time.Millisecond) }
+func fromNow(millis int) time.Time { return time.Now().Add(time.Duration(millis) * time.Millisecond) }
 
 func TestInspectReportsWhatAMajorityHas(t *testing.T) {
 	fake.Run(t, func(t *testing.T) {

@@ -24,7 +24,7 @@ import (
 
 var (
 	errLeaderFailed = errors.New("the leader failed")
-	errPassword     = errors.New("WRONGPASS invalid username-password pair or user is disabled.")
+	errPassword     = errors.New("WRONGPASS invalid username-password pair or user is disabled")
 )
 
 // leaderLock returns the election's mutex in a new process.

@@ -76,7 +76,7 @@ func TestHistoryRecordsEachOutcome(t *testing.T) {
 		open.Granted(l4)
 		l4.extend(time.Hour)
 
-		after := func(seconds time.Duration) time.Time { return start.Add(seconds * time.Second) }
+		after := func(seconds int) time.Time { return start.Add(time.Duration(seconds) * time.Second) }
 		want := []checker.Acquisition{
 			{Token: 1, Requested: start, Granted: after(1), Released: after(2), ValidUntil: after(62), Slot: 3},
 			{Token: 2, Requested: start, Granted: after(2), Lost: after(3), ValidUntil: after(62), Slot: 3},

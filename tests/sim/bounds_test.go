@@ -89,8 +89,8 @@ func (p *plan) activeWorkers() int {
 
 // maxWait is the time in which every worker could hold the lock once, with two split votes in between.
 func (p *plan) maxWait() time.Duration {
-	turns := time.Duration(p.clients*p.activeWorkers() + 1)
-	return turns*(p.calmPhase().MaxHold+p.maxHandOver()) + 2*p.maxSplitVote()
+	turns := p.clients*p.activeWorkers() + 1
+	return time.Duration(turns)*(p.calmPhase().MaxHold+p.maxHandOver()) + 2*p.maxSplitVote()
 }
 
 // maxOvertakes bounds how many calls that started over a second later get the lock first.

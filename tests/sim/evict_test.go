@@ -89,7 +89,8 @@ func (k nodeKey) command(name string, args ...string) any {
 func (k nodeKey) holders() map[string]time.Duration {
 	holders := map[string]time.Duration{}
 	if id, isMutex := k.command("GET").(string); isMutex {
-		holders[id] = time.Duration(k.command("PTTL").(int)) * ms
+		ttl := k.command("PTTL").(int)
+		holders[id] = time.Duration(ttl) * ms
 	}
 
 	members, _ := k.command("ZRANGE", "0", "-1", "WITHSCORES").([]any)

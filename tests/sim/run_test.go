@@ -8,7 +8,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/redlatch/redlatch"
 	"github.com/redlatch/redlatch/conformance/checker"
 	"github.com/redlatch/redlatch/tests/sim"
 	"github.com/redlatch/redlatch/tests/workload"
@@ -113,7 +112,7 @@ func (r *run) startProcess(position int) {
 
 	config := workload.ClientConfig{Name: client.String(), Seed: r.random.Uint64()}
 	for i := range r.network.Nodes {
-		var node redlatch.Scripter = client.Link(i).Adapter(position >= r.cannotPipeline, position >= r.cannotSubscribe)
+		node := client.Link(i).Adapter(position >= r.cannotPipeline, position >= r.cannotSubscribe)
 		if r.wrapScript != nil {
 			node = scriptRewriter{node, r.wrapScript}
 		}

@@ -280,7 +280,7 @@ func TestHungShardDoesNotAffectTheOthers(t *testing.T) {
 			p.conns[0].link.Cut(true)
 
 			for _, name := range onHung {
-				go p.Mutex(name + "{" + name + "}").TryLock(w.ctx) //nolint:errcheck // it cannot succeed
+				go p.Mutex(name + "{" + name + "}").TryLock(w.ctx) // it cannot succeed
 			}
 			for _, name := range onHealthy[20:] {
 				took := timed(func() { w.wantFree(p.Mutex(name)) })

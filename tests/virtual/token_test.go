@@ -206,11 +206,11 @@ func TestTokenAheadOfTheClockIsKeptUntilTheClockOvertakesIt(t *testing.T) {
 	run(t, 1, func(w *world) {
 		w.longestTTL = 2 * time.Hour
 		p, crashing := w.newProcess(), w.newProcess()
-		last := w.nextToken(p.mutex(), 0)
+		w.nextToken(p.mutex(), 0)
 		w.stepClocks(-time.Hour)
 		w.doAll("PEXPIRE", mutex.stateKey(), "1000") // setting the clock back has prolonged it
 
-		last = w.lock(crashing.mutex()).Token()
+		last := w.lock(crashing.mutex()).Token()
 		crashing.kill()
 		time.Sleep(20 * time.Minute)
 		last = w.nextToken(p.mutex(), last)

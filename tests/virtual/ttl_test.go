@@ -197,7 +197,7 @@ func TestDelayedReplyToAnExtensionDoesNotUndoALaterShortening(t *testing.T) {
 		p := w.newProcess()
 		lease := w.lock(w.withTTL(p.mutex(), time.Minute))
 		p.inject("setttl", once, delayReply(100*ms))
-		go lease.Extend(w.ctx, time.Minute) //nolint:errcheck // the later call decides
+		go lease.Extend(w.ctx, time.Minute) // the later call decides
 		time.Sleep(promptly)
 
 		w.check(lease.Extend(w.ctx, time.Second))

@@ -229,7 +229,7 @@ func (w *world) newProcessOn(adapt adapter, opts redlatch.Options) *process {
 // kill makes the process unable to send or receive anything ever again, and then stops its goroutines.
 func (p *process) kill() {
 	p.machine.Kill()
-	go p.Close() //nolint:errcheck // nothing gets through
+	go p.Close() // nothing gets through
 }
 
 // partition silently drops all of the process's traffic, until the returned function is called.
