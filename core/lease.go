@@ -310,7 +310,8 @@ func isClosed(ch <-chan struct{}) bool {
 // lock, it may pass to one of them without a round trip. Later calls return the same result.
 //
 // The error wraps [ErrLost] if the lease had been lost, or if the nodes no longer had the lock, so that
-// another client may have held it meanwhile.
+// another client may have held it meanwhile. The latter counts only if they say so before the lease's
+// deadline, after which the lock may just have expired.
 //
 // Any other error needs no handling. If too few nodes confirm, it wraps their [NodeError]; if ctx ends
 // first, or had already ended, it wraps ctx's error. In both cases the release continues in the

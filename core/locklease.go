@@ -223,18 +223,22 @@ func (l *lockLease) releaseCompleted(err, loss error) error {
 	// Only now, so that the next attempt does not overtake the release and get queued behind it.
 	h.cohort.end()
 
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	deadlineHasPassed := h.resource.client.now().until(h.deadline) <= 0
+
 	event := observe.Event{Kind: observe.Released}
 	switch {
 	case loss != nil:
 		event = observe.Event{Kind: observe.Lost, Reason: observe.Deadline, Err: loss}
+	case errors.Is(err, ErrLost) && deadlineHasPassed:
+		// The lock may simply have expired while the release was in flight, so this proves no loss.
 	case errors.Is(err, ErrLost):
 		event = observe.Event{Kind: observe.Lost, Reason: observe.Missing, Err: h.resource.Wrap(err)}
 	case err != nil:
 		event.Err = h.resource.Wrap(fmt.Errorf("release not confirmed: %w", err))
 	}
 
-	h.mu.Lock()
-	defer h.mu.Unlock()
 	if l.closed && event.Kind == observe.Released {
 		event.Reason = observe.Closed
 	}

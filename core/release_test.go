@@ -62,6 +62,18 @@ func TestReleaseReportsAMissingLock(t *testing.T) {
 	})
 }
 
+func TestLockThatExpiresDuringItsReleaseIsNoLoss(t *testing.T) {
+	fake.Run(t, func(t *testing.T) {
+		node := fake.NewNode()
+		node.On("release", fake.After(100*ms, fake.Refuse))
+		lease := fake.Lock(t, withTTL(t, newMutex(t, nil, node), time.Second))
+		fake.Sleep(950 * ms)
+
+		want.NoError(t, lease.Release(t.Context()))
+		want.Equal(t, "releases", node.Millis("release"), []int{950})
+	})
+}
+
 func TestRepeatedReleaseIsNoLoss(t *testing.T) {
 	for name, firstCopy := range map[string]fake.Handler{"disconnected": fake.Disconnect, "hung": fake.Hang} {
 		fake.Subtest(t, name, func(t *testing.T) {
