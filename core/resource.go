@@ -108,6 +108,9 @@ func (r *Resource) Name() string { return r.name }
 // Spec returns the lock's description.
 func (r *Resource) Spec() Spec { return *r.spec }
 
+// HasFixedTTL reports whether the lock is left to expire rather than extended; see [LockOptions].
+func (r *Resource) HasFixedTTL() bool { return r.timing.isFixed() }
+
 // NumNodes returns the number of nodes that the lock uses.
 func (r *Resource) NumNodes() int { return len(r.nodes) }
 

@@ -45,8 +45,11 @@ func (g *grant) Extend(ctx context.Context, req core.ExtendRequest) (core.Instan
 // repair acquires the lock, in the background, on the nodes that said no in a round that was won. The lease
 // then survives the next node failure. Since it follows only rounds that were won, a lock that a majority
 // has forgotten stays lost. It takes ownership of votes.
+//
+// A lock with a fixed TTL is not repaired. Its holder need not release it, so a node that granted it later
+// than the others would stay locked after the TTL.
 func (g *grant) repair(votes *tally) {
-	if votes.yes == g.resource.NumNodes() {
+	if votes.yes == g.resource.NumNodes() || g.resource.HasFixedTTL() {
 		return
 	}
 
