@@ -211,6 +211,8 @@ func (l *Lease) Extend(ctx context.Context, ttl time.Duration) error {
 // HoldAtLeast keeps other clients out until d after the lock was acquired, even if the lease is released,
 // the provider is closed or the process dies before then. If d reaches beyond the lease's deadline, that
 // takes a round trip. Errors are as for [Lease.Extend].
+//
+// [Options].RestartGuard protects only the part of d that is within the guard.
 func (l *Lease) HoldAtLeast(ctx context.Context, d time.Duration) error {
 	if err := checkRange("the minimum hold time", d, time.Nanosecond, maxDuration); err != nil {
 		return err

@@ -121,20 +121,17 @@ func (l *lockLease) setTTL(ctx context.Context, ttl time.Duration) error {
 func (l *lockLease) holdAtLeast(ctx context.Context, d time.Duration) error {
 	h := l.held
 	until := l.acquiredAt.Add(d)
-	recordLocked := func(_, _ Instant) {
-		if until.After(h.holdUntil) && h.current == l {
-			h.holdUntil = until
-		}
-	}
 
-	// The nodes must keep the lock for that long even if this process dies right now.
+	// The time is recorded before it is stored, so that a concurrent Extend does not cut it short.
 	h.mu.Lock()
 	now := h.checkDeadlineLocked()
+	previous := h.holdUntil
+	if until.After(previous) && h.current == l {
+		h.holdUntil = until
+	}
 	remaining := until.Sub(now.monotonic)
 	alreadyCovered := remaining <= max(now.until(h.deadline), 0)
-	if alreadyCovered {
-		recordLocked(now, now)
-	}
+
 	// The version keeps a delayed Extend from shortening the lock afterwards.
 	req := ExtendRequest{ttl: remaining, token: h.lastToken, version: h.version}
 	h.mu.Unlock()
@@ -142,7 +139,16 @@ func (l *lockLease) holdAtLeast(ctx context.Context, d time.Duration) error {
 	if alreadyCovered {
 		return nil
 	}
-	return h.extend(ctx, req, recordLocked)
+
+	// The nodes must keep the lock for that long even if this process dies right now.
+	err := h.extend(ctx, req, func(_, _ Instant) {})
+
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if err != nil && h.holdUntil.Equal(until) {
+		h.holdUntil = previous
+	}
+	return err
 }
 
 func (l *lockLease) holdAtMost(d time.Duration) {

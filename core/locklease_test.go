@@ -129,6 +129,19 @@ func TestMinimumHoldBeyondTheDeadlineIsStoredAtOnce(t *testing.T) {
 	})
 }
 
+func TestExtendRespectsAMinimumHoldThatIsInFlight(t *testing.T) {
+	fake.Run(t, func(t *testing.T) {
+		node := fake.NewNode()
+		node.On("extend", fake.After(50*ms, fake.OK))
+		lease := fake.Lock(t, withTTL(t, newMutex(t, nil, node), time.Minute))
+		go lease.HoldAtLeast(t.Context(), time.Hour)
+		fake.Sleep(10 * ms)
+
+		want.NoError(t, lease.Extend(t.Context(), time.Second))
+		want.Equal(t, "TTL", node.Last("setttl").Arg(extendTTL), "3599990")
+	})
+}
+
 func TestOverdueLockIsKeptUntilTheHolderReleasesIt(t *testing.T) {
 	fake.Run(t, func(t *testing.T) {
 		node := fake.NewNode()
