@@ -94,3 +94,15 @@ func TestGrantIsRejectedAfterASuspend(t *testing.T) {
 		want.ErrorContains(t, tryLockErr(t, newMutex(t, nil, node)), "granted with 0s of its 30s left")
 	})
 }
+
+func TestSettingTheClockBackDoesNotReviveAFixedTTL(t *testing.T) {
+	fake.Run(t, func(t *testing.T) {
+		node := fake.NewNode()
+		lease := fake.Lock(t, withTTL(t, newMutex(t, nil, node), time.Minute))
+		node.StepWallClock(time.Hour)
+		want.ErrorIs(t, cause(lease), core.ErrLost, core.ErrExpired)
+
+		node.StepWallClock(-time.Hour)
+		want.Equal(t, "the deadline is in the future", lease.ValidUntil().After(time.Now()), false)
+	})
+}

@@ -175,6 +175,10 @@ func (h *heldLock) checkDeadlineLocked() Instant {
 		return now
 	}
 
+	// Make the deadline pass on both clocks, or setting the wall clock back would make the lease seem valid again.
+	onlyByWallClock := now.Before(h.deadline)
+	h.deadline = now.add(now.until(h.deadline))
+
 	if h.resource.timing.isFixed() {
 		// The nodes keep the lock a little longer than the lease trusts them to. The user asked for
 		// the whole TTL, so it is not released.
@@ -182,9 +186,8 @@ func (h *heldLock) checkDeadlineLocked() Instant {
 		return now
 	}
 
-	if onlyByWallClock := now.Before(h.deadline); onlyByWallClock {
+	if onlyByWallClock {
 		err := fmt.Errorf("%w: the machine was suspended past the deadline, or its clock was set forward", ErrLost)
-		h.deadline = now.add(now.until(h.deadline)) // or setting the clock back would make the lease seem valid again
 		h.loseLocked(observe.Clock, err, now)
 	} else {
 		err := fmt.Errorf("%w: no extension was confirmed before the deadline", ErrLost)
