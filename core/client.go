@@ -66,7 +66,7 @@ func NewClient(opts *Options, nodes ...Scripter) (*Client, error) {
 	for i, scripter := range nodes {
 		c.nodes = append(c.nodes, newNode(c, i, scripter))
 	}
-	c.marks.writtenAt = make([]time.Time, len(nodes))
+	c.marks.writtenAt = make([]Instant, len(nodes))
 	c.notifier = newNotifier(c)
 	return c, nil
 }

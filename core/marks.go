@@ -7,7 +7,6 @@ import (
 	"strconv"
 	"sync"
 	"sync/atomic"
-	"time"
 
 	"github.com/redlatch/redlatch/internal/tuning"
 )
@@ -22,7 +21,7 @@ type marks struct {
 	duplicate   atomic.Pointer[NodeError] // set for good once a duplicate is found
 
 	mu        sync.Mutex
-	writtenAt []time.Time // by node index
+	writtenAt []Instant // by node index
 }
 
 // verify returns nil if n's replies may be counted.
@@ -31,7 +30,7 @@ func (m *marks) verify(ctx context.Context, n *node) error {
 		return nil
 	}
 
-	start := time.Now()
+	start := n.client.now()
 	keys := []string{n.client.opts.KeyPrefix + "redlatch:mark:" + n.client.id}
 	args := []string{strconv.Itoa(n.index), formatMillis(tuning.MarkTTL)}
 	reply, err := n.scripter.Eval(ctx, markScript.source, keys, args)
@@ -47,14 +46,14 @@ func (m *marks) verify(ctx context.Context, n *node) error {
 		err := invalidf("nodes %d and %d are the same server", stored, n.index)
 		m.duplicate.CompareAndSwap(nil, n.wrap(err))
 		return err
-	case !isFresh(start):
+	case !n.client.markIsFresh(start):
 		return fmt.Errorf("%w in time to tell the node apart from the others", ErrTimeout)
 	}
 
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.writtenAt[n.index] = start
-	if !slices.ContainsFunc(m.writtenAt, func(t time.Time) bool { return !isFresh(t) }) {
+	if !slices.ContainsFunc(m.writtenAt, func(t Instant) bool { return !n.client.markIsFresh(t) }) {
 		m.allDistinct.Store(true)
 	}
 	return nil
@@ -63,11 +62,13 @@ func (m *marks) verify(ctx context.Context, n *node) error {
 func (m *marks) hasFreshMark(n *node) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return isFresh(m.writtenAt[n.index])
+	return n.client.markIsFresh(m.writtenAt[n.index])
 }
 
-// isFresh reports whether a mark will outlast the round of calls that is about to rely on it.
-func isFresh(writtenAt time.Time) bool { return time.Since(writtenAt) < tuning.MarkTTL/2 }
+// markIsFresh reports whether a mark will outlast the round of calls that is about to rely on it.
+func (c *Client) markIsFresh(writtenAt Instant) bool {
+	return c.now().until(writtenAt.add(tuning.MarkTTL/2)) > 0
+}
 
 // err returns an error if two nodes have been found to be the same server. The others might still
 // form a majority, but the user must not go on believing that there is one more.

@@ -70,3 +70,18 @@ func TestMarkThatMayHaveExpiredProvesNothing(t *testing.T) {
 		want.ErrorContains(t, err, "in time to tell the node apart")
 	})
 }
+
+func TestMarkIsRenewedAfterASuspend(t *testing.T) {
+	fake.Run(t, func(t *testing.T) {
+		nodes := fake.NewNodes(3)
+		nodes[2].On("mark", fake.Unreachable)
+		m := newMutex(t, nil, nodes...)
+		want.NoError(t, fake.Lock(t, m).Release(t.Context()))
+		fake.Sleep(0)
+		marks := nodes[0].Count("mark")
+
+		nodes[0].StepWallClock(time.Hour)
+		fake.Lock(t, m)
+		want.Equal(t, "marks", nodes[0].Count("mark"), marks+1)
+	})
+}
