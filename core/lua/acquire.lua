@@ -1,5 +1,5 @@
--- acquire.lua: grants the lock if it is available and nobody is ahead of the caller. Otherwise it
--- queues or refuses the caller.
+-- acquire.lua: grants the lock if it is available and no waiter is ahead of the caller. Otherwise
+-- it queues or refuses the caller.
 --
 -- Running it twice is harmless: the second run finds the same holder or queue entry, and at most issues
 -- new tokens. Running it after the release takes the lock again; release.go cleans that up.

@@ -11,7 +11,7 @@
 -- A lock is never left free while a waiter fits. It is reserved for the first waiter for that
 -- waiter's claim window, and the waiter claims it by running acquire again.
 --
--- The functions are created on demand, because most calls find nobody waiting.
+-- The functions are created on demand, because most calls find no waiters.
 local function openQueue()
   local queue = {}
 
