@@ -53,7 +53,8 @@ func TestLockAllTakesFreeLocksInOneRoundTrip(t *testing.T) {
 
 		want.Equal(t, "attempts", node.Millis("acquire"), []int{0, 0, 0})
 		want.Equal(t, "Name", lease.Name(), "b, a, c, b")
-		want.Equal(t, "tokens", []int64{lease.Token(), lease.Members()[3].Token()}, []int64{0, 7})
+		want.Equal(t, "token of the group", lease.Token(), 0)
+		want.Equal(t, "token of the repeated member", lease.Members()[3].Token(), 7)
 		want.NoError(t, lease.Release(t.Context()))
 		want.Equal(t, "releases", node.Count("release"), 3)
 	})

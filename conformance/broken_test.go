@@ -88,7 +88,7 @@ var bugs = []struct {
 	{"Faults/DroppedConnections", sharesOneConnection, "an extension after"},
 }
 
-func TestEveryCaseHasABug(t *testing.T) {
+func TestEveryCaseDetectsABug(t *testing.T) {
 	covered := map[string]bool{}
 	for _, b := range bugs {
 		covered[b.caseName] = true
@@ -125,7 +125,8 @@ func TestCasesFailOnBrokenAdapters(t *testing.T) {
 			defer wg.Done()
 			t.Run(c.name, func(t *testing.T) {
 				output := capture(t, func(report testing.TB) { s.run(t, report, c) })
-				if !regexp.MustCompile(b.want).MatchString(output) || !strings.Contains(output, c.rule) {
+				describesBug := regexp.MustCompile(b.want).MatchString(output)
+				if statesRule := strings.Contains(output, c.rule); !describesBug || !statesRule {
 					t.Errorf("want a failure that matches %q and the rule; got:\n%s", b.want, output)
 				}
 			})

@@ -120,7 +120,7 @@ func (b *batch) recordFailedCopy(err error) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	b.lastFailure = err
-	if !failure.Rejected(err) && !errors.Is(err, ErrPoolExhausted) && !isHopeless(err) {
+	if !failure.Rejected(err) && !errors.Is(err, ErrPoolExhausted) && !isUnrecoverable(err) {
 		b.unanswered++
 	}
 }
@@ -161,7 +161,8 @@ func (b *batch) checkProgress() {
 		node.refresh()
 	}
 	if waited := time.Since(b.sentAt); overdue && waited >= node.client.opts.Timeout {
-		node.health.recordSilence(timeoutError(waited), b.sentAt) // an extension waits on, but operators should know
+		// An extension goes on waiting, but operators should know.
+		node.health.recordNoResponse(timeoutError(waited), b.sentAt)
 	}
 }
 
@@ -222,7 +223,7 @@ func (b *batch) fail() {
 	// the node, and must not hide why the earlier tries failed.
 	hadTimeToReply := waited >= min(node.health.retransmissionTimeout(), node.client.opts.Timeout)
 	if hadTimeToReply || !errors.Is(err, ErrTimeout) {
-		node.health.recordSilence(err, b.sentAt)
+		node.health.recordNoResponse(err, b.sentAt)
 	}
 	node.refresh()
 	for _, c := range b.calls {

@@ -136,7 +136,7 @@ func (d *delegate) blocked(reason error) {
 
 	q.reason = reason
 	switch {
-	case isHopeless(reason) && !failure.Any(reason, (*NodeError).Temporary):
+	case isUnrecoverable(reason) && !failure.Any(reason, (*NodeError).Temporary):
 		q.failCallersLocked(reason, func(*caller) bool { return true })
 	case failure.Any(reason, func(e *NodeError) bool { return failure.SlotMigrating(e.Err) }):
 		// The cluster is healthy, and will serve the lock again shortly.

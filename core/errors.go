@@ -91,11 +91,11 @@ func (e *NodeError) Unwrap() error { return e.Err }
 // Temporary reports whether the failure can end without intervention, as a restart or a failover
 // does. A wrong password, a denied permission and a closed client are not temporary.
 func (e *NodeError) Temporary() bool {
-	return !isHopeless(e.Err) && failure.Classify(e.Err) == failure.Transient
+	return !isUnrecoverable(e.Err) && failure.Classify(e.Err) == failure.Transient
 }
 
-// isHopeless reports whether err would persist even if an operator fixed the servers.
-func isHopeless(err error) bool {
+// isUnrecoverable reports whether err would persist even if an operator fixed the servers.
+func isUnrecoverable(err error) bool {
 	return errors.Is(err, ErrInvalid) || errors.Is(err, ErrClosed) || failure.Classify(err) == failure.Invalid
 }
 

@@ -32,8 +32,8 @@ func (h *health) recordSend(now time.Time) {
 	}
 }
 
-// silence returns how long the node has owed a response.
-func (h *health) silence() time.Duration {
+// unresponsiveFor returns how long the node has owed a response.
+func (h *health) unresponsiveFor() time.Duration {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if h.silentSince.IsZero() {
@@ -69,7 +69,7 @@ func (h *health) recordResponse(resp response, took time.Duration) {
 
 // affectsWholeNode reports whether an error reply is about the server rather than about one lock.
 func affectsWholeNode(err error) bool {
-	return !isHopeless(err) && !failure.SlotMigrating(err) && !failure.HasCode(err, "GUARDED")
+	return !isUnrecoverable(err) && !failure.SlotMigrating(err) && !failure.HasCode(err, "GUARDED")
 }
 
 func (h *health) recordSuccess() {
@@ -83,9 +83,9 @@ func (h *health) recordSuccess() {
 	}
 }
 
-// recordSilence records that a batch sent at the given time got no response. That says nothing about
+// recordNoResponse records that a batch sent at the given time got no response. That says nothing about
 // the present if a later batch has succeeded.
-func (h *health) recordSilence(err error, sentAt time.Time) {
+func (h *health) recordNoResponse(err error, sentAt time.Time) {
 	h.mu.Lock()
 	outdated := h.lastSuccess.After(sentAt)
 	h.mu.Unlock()

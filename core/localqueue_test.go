@@ -133,7 +133,7 @@ func TestOutageFailsOnlyCallersThatHaveNotWaited(t *testing.T) {
 	})
 }
 
-func TestHopelessErrorEndsEveryWait(t *testing.T) {
+func TestUnrecoverableErrorEndsEveryWait(t *testing.T) {
 	fake.Run(t, func(t *testing.T) {
 		node := fake.NewNode()
 		waiter := startWaiter(t, nil, node)

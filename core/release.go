@@ -102,7 +102,7 @@ func (r *release) firstTryCompleted(res result) {
 	}
 
 	failed := reply.Status == Failed
-	retry := failed && !isHopeless(reply.Err) || !failed && r.strayAcquire
+	retry := failed && !isUnrecoverable(reply.Err) || !failed && r.strayAcquire
 	r.finishFirstTry(reply, retry)
 	if retry {
 		go r.retry(failed)
@@ -151,7 +151,7 @@ func (r *release) retryUntilConfirmed() bool {
 		if res.err == nil {
 			return true
 		}
-		if closing || isHopeless(res.err) || time.Now().After(giveUpAt) {
+		if closing || isUnrecoverable(res.err) || time.Now().After(giveUpAt) {
 			a.Emit(observe.Abandoned, r.node.decode(res))
 			return false
 		}

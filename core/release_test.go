@@ -113,7 +113,7 @@ func TestReleaseIsAbandonedWhenTheLockMustHaveExpired(t *testing.T) {
 	})
 }
 
-func TestHopelessReleaseIsAbandonedAtOnce(t *testing.T) {
+func TestUnrecoverableReleaseIsAbandonedAtOnce(t *testing.T) {
 	for tries, replies := range map[int][]fake.Handler{1: {fake.WrongType}, 2: {fake.Loading, fake.WrongType}} {
 		fake.Run(t, func(t *testing.T) {
 			var events fake.Events

@@ -148,7 +148,7 @@ func (r *Resource) GraceOver(hasReplied func(node int) bool) <-chan time.Time {
 	grace, longest := r.Grace(), time.Duration(0)
 	for _, n := range r.nodes {
 		if !hasReplied(n.index) {
-			longest = max(longest, grace-n.health.silence())
+			longest = max(longest, grace-n.health.unresponsiveFor())
 		}
 	}
 	return time.After(longest)

@@ -84,8 +84,8 @@ func (t *tally) wonOrDenied() bool { return t.verdict() == won || t.verdict() ==
 // count reads replies until the round is won or denied. A hung node must not hold up the others, so once
 // a majority has replied without agreeing, or too many have failed, the rest get only a short grace.
 func (t *tally) count(ctx context.Context) error {
-	heardEnough := func() bool { return t.verdict() != undecided || t.yes+t.no >= t.resource.Quorum() }
-	if err := t.countUntil(ctx, nil, heardEnough); err != nil {
+	enoughReplies := func() bool { return t.verdict() != undecided || t.yes+t.no >= t.resource.Quorum() }
+	if err := t.countUntil(ctx, nil, enoughReplies); err != nil {
 		return err
 	}
 	return t.countDuringGrace(ctx, t.wonOrDenied)
@@ -98,7 +98,7 @@ func (t *tally) countDuringGrace(ctx context.Context, done func() bool) error {
 		select {
 		case reply := <-t.replies:
 			t.add(reply)
-		case <-t.resource.GraceOver(t.heardFrom):
+		case <-t.resource.GraceOver(t.hasReplied):
 			return nil
 		case <-ctx.Done():
 			return ctx.Err()
@@ -107,8 +107,8 @@ func (t *tally) countDuringGrace(ctx context.Context, done func() bool) error {
 	return nil
 }
 
-// heardFrom reports whether a node has replied or failed.
-func (t *tally) heardFrom(node int) bool {
+// hasReplied reports whether a node has replied or failed.
+func (t *tally) hasReplied(node int) bool {
 	return slices.ContainsFunc(t.received, func(reply core.Reply) bool { return reply.Node == node })
 }
 

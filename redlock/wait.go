@@ -69,7 +69,7 @@ func (w *waiter) relinquish(ctx context.Context, held []int) {
 	// The new acquisition joins the queues first, so that the waiter does not lose its turn.
 	votes := newTally(w.resource, w.acquisition.Acquire(core.AcquireRequest{Wait: true, Ticket: w.ticket}))
 	_ = votes.countDuringGrace(ctx, func() bool {
-		held = slices.DeleteFunc(held, votes.heardFrom)
+		held = slices.DeleteFunc(held, votes.hasReplied)
 		return len(held) == 0
 	})
 

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Releases all the published modules under one version. It never pushes.
 #
-#   scripts/release.sh v0.1.0           # a trial, in a temporary clone
+#   scripts/release.sh v0.1.0           # a dry run, in a temporary clone
 #   scripts/release.sh -apply v0.1.0    # also adds the commits and tags to this repository
 #
 # During development, the modules find each other through replace directives, which would break
@@ -57,7 +57,7 @@ check_preconditions() {
 }
 
 # Makes the go command fetch the project's modules from the current folder's tags, so that it computes
-# the same checksums that users will get. A temporary module cache keeps a trial out of the real one.
+# the same checksums that users will get. A temporary module cache keeps a dry run out of the real one.
 fetch_own_modules_from_here() {
 	local n=${GIT_CONFIG_COUNT:-0}
 	export "GIT_CONFIG_KEY_$n=url.file://$PWD.insteadOf" "GIT_CONFIG_VALUE_$n=https://$root_module"
@@ -132,7 +132,7 @@ git checkout --quiet --no-overlay "$start" -- '*go.mod' '*go.sum'
 git commit --quiet --message "Restore the replace directives after $version"
 
 if ! $apply; then
-	echo "The trial succeeded. With APPLY=1, it would add two commits to $branch, and the tags $tags."
+	echo "The dry run succeeded. With APPLY=1, it would add two commits to $branch, and the tags $tags."
 	exit
 fi
 cd "$repository"

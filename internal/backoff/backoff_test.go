@@ -27,11 +27,13 @@ func TestDelayDoublesWithinItsBoundsAndIsJittered(t *testing.T) {
 			delays[i] = backoff.Delay(tt.base, tt.attempt)
 		}
 
-		// In tenths of the mean, rounded down. The chance that 1,000 samples miss either end is below 1e-45.
-		low, high := 10*slices.Min(delays)/tt.mean, 10*(slices.Max(delays)-1)/tt.mean
-		if low != 5 || high != 14 {
+		// The chance that 1,000 samples miss the lowest or the highest tenth of the range is below 1e-45.
+		low, high, tenth := slices.Min(delays), slices.Max(delays), tt.mean/10
+		staysInRange := low >= tt.mean/2 && high <= tt.mean*3/2
+		reachesBothEnds := low < tt.mean/2+tenth && high > tt.mean*3/2-tenth
+		if !staysInRange || !reachesBothEnds {
 			t.Errorf("Delay(%v, %d) ranges from %v to %v, want %v plus or minus half",
-				tt.base, tt.attempt, slices.Min(delays), slices.Max(delays), tt.mean)
+				tt.base, tt.attempt, low, high, tt.mean)
 		}
 	}
 }

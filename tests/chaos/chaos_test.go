@@ -22,8 +22,8 @@ import (
 )
 
 var (
-	faultyTime = flag.Duration("for", 15*time.Second, "how long to cause faults in each deployment")
-	firstSeed  = flag.Uint64("seed", 0, "the seed of the first round (default random)")
+	faultDuration = flag.Duration("for", 15*time.Second, "how long to cause faults in each deployment")
+	firstSeed     = flag.Uint64("seed", 0, "the seed of the first round (default random)")
 )
 
 const (
@@ -77,7 +77,8 @@ func TestRestartGuardSurvivesDataLoss(t *testing.T) {
 func TestDataLossIsDetected(t *testing.T) {
 	t.Parallel()
 	d := independentServers(1)(t, 0)
-	d.schedules = []schedule{{100 * time.Millisecond, []fault{{name: "flush", begin: d.servers[0].send("FLUSHALL")}}}}
+	flush := fault{name: "flush", begin: d.servers[0].send("FLUSHALL")}
+	d.schedules = []schedule{{meanPause: 100 * time.Millisecond, faults: []fault{flush}}}
 
 	r := newRound(t, d, 1, newResult())
 	isOverlap := func(v workload.Violation) bool { return v.Rule == checker.RuleExclusion }
@@ -95,13 +96,13 @@ func TestDataLossIsDetected(t *testing.T) {
 func testDeployment(t *testing.T, deploy deployFunc) {
 	t.Parallel()
 	seed, total := cmp.Or(*firstSeed, uint64(rand.Uint32())), newResult()
-	rounds := int((*faultyTime + maxRoundTime - 1) / maxRoundTime)
+	rounds := int((*faultDuration + maxRoundTime - 1) / maxRoundTime)
 
 	for i := range rounds {
 		roundSeed := seed + uint64(i)
 		t.Run(fmt.Sprint("seed=", roundSeed), func(t *testing.T) {
 			r := newRound(t, deploy(t, int(roundSeed)), roundSeed, total)
-			r.run(*faultyTime / time.Duration(rounds))
+			r.run(*faultDuration / time.Duration(rounds))
 		})
 	}
 	if total.rounds == 0 {
@@ -110,12 +111,12 @@ func testDeployment(t *testing.T, deploy deployFunc) {
 
 	fmt.Printf("%s: %d violations in %v of faults; %d rounds from seed %d, %d incomplete, %d with a stalled machine\n"+
 		"%v\n faults:\n%v\n",
-		t.Name(), total.violations, *faultyTime, total.rounds, seed, total.incomplete, total.stalled,
+		t.Name(), total.violations, *faultDuration, total.rounds, seed, total.incomplete, total.stalled,
 		total.outcomes, total.faults)
 	checkCoverage(t, total)
 }
 
-// checkCoverage fails a test that has not done what it is meant to.
+// checkCoverage fails the test if too few faults or outcomes have occurred.
 func checkCoverage(t *testing.T, total *result) {
 	if total.incomplete > total.rounds/4 {
 		t.Errorf("%d of %d rounds were incomplete", total.incomplete, total.rounds)
@@ -127,7 +128,7 @@ func checkCoverage(t *testing.T, total *result) {
 		t.Error("no fault was caused, or no lock was granted")
 	}
 	missing := append(missingFaults, total.outcomes.Missing(workload.Outcomes)...)
-	if len(missing) > 0 && *faultyTime >= timeForCoverage {
+	if len(missing) > 0 && *faultDuration >= timeForCoverage {
 		t.Errorf("these never happened: %q", missing)
 	}
 }

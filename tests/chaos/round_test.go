@@ -98,11 +98,11 @@ func newRound(t *testing.T, d *deployment, seed uint64, total *result) *round {
 }
 
 // run causes faults for the given time, calms down, and reports all violations.
-func (r *round) run(faultyTime time.Duration) {
+func (r *round) run(faultDuration time.Duration) {
 	r.total.rounds++
 	var rules checker.Rules
 	var checkSpeed bool
-	if err := r.injectFaults(faultyTime); err == nil {
+	if err := r.injectFaults(faultDuration); err == nil {
 		rules, checkSpeed = r.calmDown()
 	} else {
 		// The servers may still be broken, so only safety can be checked.

@@ -82,7 +82,7 @@ func (s setup) run(t *testing.T, names int, rng *rand.Rand) {
 		Seed: rng.Uint64(), Nodes: max(s.nodes, 1), Clients: 1 + rng.IntN(3),
 		MinLatency: latency / 2, MaxLatency: latency,
 	}, &sim.Stats{})
-	defer cluster.Replay()()
+	defer cluster.SeedLibrary()()
 
 	l := newLoad(expiry, 90/len(cluster.Clients), names)
 	l.config.VirtualTime = true

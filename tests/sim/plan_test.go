@@ -23,7 +23,7 @@ type plan struct {
 	workload workload.Config
 
 	// The first period of the run has faults.
-	faultyTime     time.Duration
+	faultDuration  time.Duration
 	faultyPhase    workload.Phase
 	networkFaults  sim.Faults
 	machineFaults  []sim.Fault
@@ -105,11 +105,11 @@ func (p *plan) chooseLoad(r chooser) {
 	phase.MaxPause = max(200*ms, time.Duration(float64(phase.MaxHold/2)*workersPerLock/utilization))
 
 	p.faultInterval = pick(r, expiry/16, expiry/4, expiry, 4*expiry)
-	p.faultyTime = min(pick(r, 60*expiry, 120*expiry), max(150*(phase.MaxHold+phase.MaxPause), 8*expiry))
+	p.faultDuration = min(pick(r, 60*expiry, 120*expiry), max(150*(phase.MaxHold+phase.MaxPause), 8*expiry))
 
 	// In some runs the locks are rarely used, so that their keys expire and faults pile up in between.
 	if r.chance(0.3) {
-		phase.MaxPause, p.faultyTime, p.faultInterval = 20*time.Minute, 6*time.Hour, max(p.faultInterval, time.Minute)
+		phase.MaxPause, p.faultDuration, p.faultInterval = 20*time.Minute, 6*time.Hour, max(p.faultInterval, time.Minute)
 	}
 }
 

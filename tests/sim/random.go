@@ -16,7 +16,7 @@ type source struct {
 
 	mu      sync.Mutex
 	instant time.Time // of the last call of next
-	calls   uint64    // at that instant
+	calls   uint64    // of next at that instant
 }
 
 func (c *Cluster) newSource() *source {
@@ -39,9 +39,9 @@ func between(rng *rand.Rand, low, high time.Duration) time.Duration {
 	return low + time.Duration(rng.Int64N(int64(max(high-low, 0))+1))
 }
 
-// Replay makes the library's IDs and jitter follow from the cluster's seed, until the returned function is
+// SeedLibrary makes the library's IDs and jitter follow from the cluster's seed, until the returned function is
 // called. This affects the whole process, so tests that use it must not run in parallel.
-func (c *Cluster) Replay() (restore func()) {
+func (c *Cluster) SeedLibrary() (restore func()) {
 	return random.Replace(librarySource{c.newSource()})
 }
 

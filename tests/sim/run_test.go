@@ -62,7 +62,7 @@ func simulate(t *testing.T, p *plan) (res *result) {
 	synctest.Test(t, func(t *testing.T) {
 		r := &run{plan: p, t: t, random: chooser{rand.New(rand.NewPCG(p.cluster.Seed, 1))}, stats: &sim.Stats{}}
 		r.network = sim.New(p.cluster, r.stats)
-		defer r.network.Replay()()
+		defer r.network.SeedLibrary()()
 		res = r.execute()
 	})
 	return res

@@ -353,7 +353,7 @@ func TestRevokeNowFreesTheLockAtOnce(t *testing.T) {
 	})
 }
 
-func TestListeningHolderHearsFromOperatorsAtOnce(t *testing.T) {
+func TestListeningHolderReceivesOperatorsMessagesAtOnce(t *testing.T) {
 	runAllKinds(t, func(w *world, k kind) {
 		p, events := w.newObservedProcess(redlatch.Options{KeyPrefix: "app:"})
 		operator := k.lock(w.newProcessWith(redlatch.Options{KeyPrefix: "app:"}))

@@ -72,7 +72,7 @@ func run(t *testing.T, nodes int, test func(w *world)) {
 		w := &world{T: t, longestTTL: 2 * time.Minute, scripts: map[string]script{}}
 		w.referee = referee{holders: map[string][]holder{}, lastToken: map[string]int64{}}
 		w.cluster = sim.New(sim.Config{Seed: *seed, Nodes: nodes}, &sim.Stats{})
-		defer w.cluster.Replay()()
+		defer w.cluster.SeedLibrary()()
 		for _, n := range w.cluster.Nodes {
 			w.nodes = append(w.nodes, &node{n, w})
 		}

@@ -80,7 +80,7 @@ func (h *hold) work(ctx context.Context) (mustRelease bool) {
 	// Each step comes before or after the pause at random, so that they run in any order and at any age of the lease.
 	steps := []func(context.Context){h.pause}
 	for _, step := range []func(context.Context){h.confirm, h.countPermits, h.changeTTL, h.changeTTL, h.limitHoldTime} {
-		steps = append(steps, func(ctx context.Context) { h.impatiently(ctx, step) })
+		steps = append(steps, func(ctx context.Context) { h.withRandomTimeout(ctx, step) })
 	}
 	h.rng.Shuffle(len(steps), func(i, j int) { steps[i], steps[j] = steps[j], steps[i] })
 	for _, step := range steps {

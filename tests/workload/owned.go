@@ -36,7 +36,7 @@ func (w *worker) useOwnedLock(ctx context.Context) {
 		if w.oneIn(3) {
 			o.get(ctx)
 		} else {
-			w.impatiently(ctx, o.renew)
+			w.withRandomTimeout(ctx, o.renew)
 		}
 	}
 
@@ -45,7 +45,7 @@ func (w *worker) useOwnedLock(ctx context.Context) {
 		a.publish()
 		return
 	}
-	w.impatiently(context.WithoutCancel(ctx), o.release)
+	w.withRandomTimeout(context.WithoutCancel(ctx), o.release)
 }
 
 func (o *ownership) acquire(ctx context.Context) bool {

@@ -15,8 +15,8 @@ import (
 const doctorHelp = `Check that the nodes are set up for locks, and whether each type of lock works right now.
 
 Give it the same --prefix, --restart-guard and --min-replicas as your programs. It examines every node and every
-shard of a cluster, and acquires a mutex and a semaphore of its own. To find clients that list the nodes in another
-order, it scans the keys of every node but the first.
+shard of a cluster, and acquires a mutex and a semaphore of its own. It also scans the other nodes for semaphores,
+which reveal clients that list the nodes in a different order.
 
     0  no problems were found
     1  locks work, but there are warnings, or a node is down

@@ -58,7 +58,7 @@ func (f *ownedFlags) addOwner(cmd *cobra.Command) {
 }
 
 func (f *ownedFlags) addTTL(cmd *cobra.Command) {
-	cmd.Flags().Var(newDuration(&f.ttl, 0), "ttl", "how long from now the lock expires")
+	cmd.Flags().Var(newDuration(&f.ttl, 0), "ttl", "time until the lock expires")
 	_ = cmd.MarkFlagRequired("ttl") // the flag exists
 }
 

@@ -20,8 +20,8 @@ are free to ignore it. The exit code is 1 if the lock has no holder that could r
 const revokeHelp = `Take a lock away from its holder.
 
 The holder can no longer extend the lock, and finds out at its next extension, or at once if it listens for
-requests as redlatch run does. Others get the lock when the holder releases it or when it expires, so there are
-never two holders.
+requests as redlatch run does. Others get the lock when the holder releases it or when it expires, so revoking
+does not create a second holder.
 
 With --now the lock is free at once. The next holder may then start while the revoked one is still working.
 

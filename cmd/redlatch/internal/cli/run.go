@@ -19,9 +19,9 @@ import (
 
 const runHelp = `Run a command while holding a lock, and exit with the command's exit code.
 
-The command does not outlive the lock. If the lock cannot be extended, because the nodes are down or redlatch was
-stopped or killed, the command and its descendants get SIGTERM, and then SIGKILL before anyone else can acquire
-the lock. Processes that the command leaves running are terminated too.
+If the lock cannot be extended, because the nodes are down or redlatch was stopped or killed, the command and its
+descendants get SIGTERM, and then SIGKILL before anyone else can acquire the lock. Processes that the command leaves
+running are terminated too. docs/cli.md lists the cases in which a process can escape this.
 
 The command's environment has REDLATCH_LOCK (the name), REDLATCH_TOKEN (the fencing token, or 0 for a reader) and
 REDLATCH_SLOT (the slot in a semaphore, or -1). These exit codes come from redlatch rather than the command:
@@ -77,7 +77,7 @@ func (a *app) runCommand() *cobra.Command {
 	flags := cmd.Flags()
 	flags.BoolVarP(&j.shared, "shared", "s", false, "acquire the read side of a reader-writer lock, not a mutex")
 	flags.BoolVarP(&j.exclusive, "exclusive", "x", false, "acquire the write side of a reader-writer lock")
-	flags.IntVarP(&j.permits, "concurrency", "c", 0, "acquire one permit of a semaphore that has this many")
+	flags.IntVarP(&j.permits, "concurrency", "c", 0, "allow this many commands at once, using a semaphore")
 	cmd.MarkFlagsMutuallyExclusive("shared", "exclusive", "concurrency")
 
 	flags.BoolVarP(&j.nonblock, "nonblock", "n", false, "fail instead of waiting")
@@ -91,7 +91,7 @@ func (a *app) runCommand() *cobra.Command {
 
 	flags.Var(newDuration(&a.options.Expiry, 0), "expiry",
 		"how long the lock outlasts a crash (default 30s, or --restart-guard if that is less)")
-	flags.Var(newDuration(&j.holdAtLeast, 0), "hold-at-least", "keep others out for this long, even after the command")
+	flags.Var(newDuration(&j.holdAtLeast, 0), "hold-at-least", "keep others out for this long, even if the job ends")
 	flags.Var(newDuration(&j.holdAtMost, 0), "hold-at-most", "terminate the command after this long")
 	flags.Var(newDuration(&j.killAfter, 0), "kill-after",
 		"the time from SIGTERM to SIGKILL (default 5s, or a third of --expiry if that is less)")
