@@ -130,8 +130,8 @@ func (w *worker) randomTimeout() time.Duration {
 	return w.between(1, longest)
 }
 
-// withRandomTimeout runs step, sometimes with a timeout that leaves its call in flight while the worker goes on. The outcome
-// of such a call is unknown, so this happens only in phases in which calls may fail anyway.
+// withRandomTimeout runs step, sometimes with a timeout that leaves its call in flight while the worker goes on.
+// The outcome of such a call is unknown, so this happens only in phases in which calls may fail anyway.
 func (w *worker) withRandomTimeout(ctx context.Context, step func(context.Context)) {
 	if !w.phase.Load().NodesWork && w.uses(Timeouts, 6) {
 		var cancel context.CancelFunc
