@@ -84,3 +84,21 @@ func TestWrongPasswordEndsWaitForReady(t *testing.T) {
 		}
 	})
 }
+
+// A server rejects a long command from an unauthenticated client with a protocol error rather than with NOAUTH.
+func TestMissingPasswordIsAPermanentFailure(t *testing.T) {
+	t.Parallel()
+	forEachClient(t, func(t *testing.T, c client) {
+		s := startServer(t)
+		p := c.connect(t, nil, s.endpoint())
+		s.do(t, "CONFIG", "SET", "requirepass", "secret")
+		s.do(t, "CLIENT", "KILL", "TYPE", "normal")
+
+		ctx := testContext(t)
+		_, err := redlatch.WaitForReady(p.Mutex("job")).Lock(ctx)
+		isAboutPassword := mentions(err, "NOAUTH") || mentions(err, "unauthenticated")
+		if !isAboutPassword || ctx.Err() != nil || isTemporary(err) {
+			t.Errorf("got error %v, want a permanent failure about the password at once", err)
+		}
+	})
+}

@@ -159,3 +159,35 @@ func TestShutdownThatTimesOutLeavesLeasesAlive(t *testing.T) {
 		w.wantFree(w.newProcess().mutex())
 	})
 }
+
+func TestCloseSucceedsBesideAHungNode(t *testing.T) {
+	run(t, 3, func(w *world) {
+		p := w.newProcess()
+		w.lock(p.mutex())
+		w.nodes[1].Pause()
+
+		wantBetween(w, "the time that Close took", timed(func() { w.wantError(p.Close()) }), 0, timeout)
+		w.wantFree(w.newProcess().mutex())
+	})
+}
+
+func TestCloseWaitsForAStuckObserverAtMostUntilTimeout(t *testing.T) {
+	run(t, 1, func(w *world) {
+		p := w.newProcessWith(redlatch.Options{Observer: func(observe.Event) { <-w.ctx.Done() }})
+		w.wantFree(p.mutex())
+		w.wantFree(p.mutex())
+		wantBetween(w, "the time that Close took", timed(func() { w.wantError(p.Close()) }), 0, timeout)
+	})
+}
+
+// The release is repeated in case the first copy of the call still arrives, but the lock is known to be free.
+func TestCloseAbandonsNothingAfterARetransmittedAcquire(t *testing.T) {
+	run(t, 1, func(w *world) {
+		p, events := w.newObservedProcess(redlatch.Options{})
+		p.inject("acquire", once, dropRequest)
+		w.wantFree(p.mutex())
+
+		w.check(p.Close())
+		wantEqual(w, "abandoned releases", len(events.of(observe.Abandoned)), 0)
+	})
+}

@@ -297,3 +297,19 @@ func TestReleaseWithAnEndedContextContinuesInTheBackground(t *testing.T) {
 		w.wantNoKeys()
 	})
 }
+
+func TestReleaseWaitsForStalledNodesUntilTimeout(t *testing.T) {
+	runOn1And3(t, func(w *world) {
+		p := w.newProcess()
+		lease := w.lock(w.with(p.mutex(), redlatch.LockOptions{Expiry: 2 * time.Second}))
+		w.eachNode((*node).Pause)
+		time.AfterFunc(time.Second, func() { w.eachNode((*node).Resume) })
+		took := timed(func() { w.wantError(lease.Release(w.ctx)) })
+		wantBetween(w, "the time for a release during a brief stall", took, time.Second, time.Second+promptly)
+
+		lease = w.lock(p.mutex())
+		w.eachNode((*node).Pause)
+		took = timed(func() { w.wantError(lease.Release(w.ctx), errNode, redlatch.ErrTimeout) })
+		wantBetween(w, "the time until Release gave up", took, timeout, timeout+promptly)
+	})
+}

@@ -180,3 +180,14 @@ func TestPingReportsWhetherLocksWork(t *testing.T) {
 		})
 	}
 }
+
+// The nearby node refuses long before the others can reply, which must not make them look silent.
+func TestTryLockReportsContentionIfAMajorityIsDistant(t *testing.T) {
+	run(t, 3, func(w *world) {
+		w.lock(w.newProcess().mutex())
+		p := w.newProcess()
+		p.conns[1].setRoundTrip(200 * ms)
+		p.conns[2].setRoundTrip(200 * ms)
+		w.wantBusy(p.mutex())
+	})
+}

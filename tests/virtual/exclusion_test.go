@@ -305,3 +305,34 @@ func TestNamesWithAClosingBraceAreCheap(t *testing.T) {
 		}
 	}
 }
+
+// A node that appears late is compared with the marks of the others, so a renewed mark must last as long as a new one.
+func TestRenewedMarkLastsForItsFullTTL(t *testing.T) {
+	run(t, 3, func(w *world) {
+		p, n := w.newProcess(), w.nodes[0]
+		w.wantFree(p.mutex())
+		marks := p.conns[0].sentCalls("mark")
+
+		time.Sleep(tuning.MarkTTL - time.Second)
+		w.replay(marks)
+		wantEqual(w, "the mark's TTL", n.ttl(marks[0].original.Keys[0]), tuning.MarkTTL)
+	})
+}
+
+func TestOnlyMutexesAndSemaphoresCannotShareAName(t *testing.T) {
+	for _, tt := range []struct{ held, wanted kind }{{mutex, permit}, {permit, mutex}} {
+		runNamed(t, tt.held.name+" first", 1, func(w *world) {
+			p := w.newProcess()
+			lease := w.lock(tt.held.lock(p))
+			w.wantFree(p.writer())
+
+			wanted := tt.wanted.lock(w.newProcess())
+			for _, err := range []error{w.tryLockError(wanted), w.wait(wanted).result(atOnce)} {
+				w.wantError(err, errNode)
+				w.wantMessage(err, "WRONGTYPE")
+			}
+			w.release(lease)
+			w.wantFree(wanted)
+		})
+	}
+}

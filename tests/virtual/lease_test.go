@@ -414,3 +414,23 @@ func TestLeaseSurvivesARollingRestartBesideWaiters(t *testing.T) {
 		w.wantServedInOrder(queue, time.Second)
 	}, 3, 5)
 }
+
+func TestConcurrentConfirmsDelayNeitherEachOtherNorTheRelease(t *testing.T) {
+	const callers = 20
+	runOn1And3(t, func(w *world) {
+		lease := w.lock(w.newProcess().mutex())
+		took := timed(func() { concurrently(callers, func(int) { w.wantError(lease.Confirm(w.ctx)) }) })
+		wantBetween(w, "the time for all calls", took, 0, promptly)
+
+		took = timed(func() {
+			concurrently(callers, func(i int) {
+				if i == callers/2 {
+					w.wantError(lease.Release(w.ctx))
+				} else if err := lease.Confirm(w.ctx); err != nil {
+					w.wantError(err, redlatch.ErrReleased)
+				}
+			})
+		})
+		wantBetween(w, "the time for all calls and the release", took, 0, promptly)
+	})
+}

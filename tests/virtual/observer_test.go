@@ -137,3 +137,18 @@ func TestCombinedObserversEachGetEveryEvent(t *testing.T) {
 		wantEqual(w, "the last observer's events", last.story(), "acquired, released")
 	})
 }
+
+func TestObserverLearnsOfARevocationAndOfCallsAfterClose(t *testing.T) {
+	run(t, 1, func(w *world) {
+		p, events := w.newObservedProcess(redlatch.Options{})
+		lease := w.lock(p.mutex())
+		w.revoke(p.mutex())
+		w.awaitEnd(lease)
+		w.wantError(lease.Release(w.ctx), redlatch.ErrLost, redlatch.ErrRevoked)
+		wantEqual(w, "the reason for the loss", events.only(observe.Lost, observe.Released).Reason, observe.Revoked)
+
+		w.check(p.Close())
+		w.wantError(w.tryLockError(p.mutex()), redlatch.ErrClosed)
+		wantEqual(w, "the reason for the refusal", events.only(observe.NotAcquired).Reason, observe.Closed)
+	})
+}

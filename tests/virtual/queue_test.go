@@ -570,3 +570,24 @@ func TestSubscriptionIsOpenOnlyWhileItIsNeeded(t *testing.T) {
 		}
 	})
 }
+
+// Such a waiter has a longer claim window, because it has to find its turn by polling.
+func TestDeadWaitersThatCouldNotBeNotifiedAreSkipped(t *testing.T) {
+	const dead, longerWindow = 5, claimWindow + 2*tuning.UnsubscribedPollInterval
+	for name, adapt := range adapters {
+		t.Run(name, func(t *testing.T) {
+			runOn1And3(t, func(w *world) {
+				lease := w.lock(w.newProcess().mutex())
+				for range dead {
+					victim := w.newProcessOn(basicAdapter, redlatch.Options{})
+					w.wait(victim.mutex())
+					victim.kill()
+				}
+				next := w.wait(w.newProcessOn(adapt, redlatch.Options{}).mutex())
+
+				w.release(lease)
+				w.release(next.granted(maxPoll + dead*longerWindow))
+			})
+		})
+	}
+}

@@ -248,3 +248,20 @@ func TestSharedLocksExpireByTheNodesClock(t *testing.T) {
 		})
 	}
 }
+
+// The permit expires, and its slot goes to another holder, while the machine that asked for it is suspended.
+func TestGrantThatArrivesAfterASuspensionDoesNotKeepItsSlot(t *testing.T) {
+	run(t, 1, func(w *world) {
+		p, other, n := w.newProcess(), w.newProcess(), w.nodes[0]
+		p.inject("acquire", once, delayReply(100*ms))
+		call := w.wait(redlatch.WaitForReady(p.permits(1, 2)))
+
+		p.machine.Step(time.Hour)
+		n.do("ZADD", permit.holdersKey, "1", n.holders(permit)[0])
+		successor := w.lock(other.permits(1, 2))
+
+		lease := call.granted(time.Second)
+		wantEqual(w, "the slots", fmt.Sprint(successor.Slot(), lease.Slot()), "0 1")
+		w.release(successor, lease)
+	})
+}

@@ -316,3 +316,23 @@ func TestLeaseSurvivesAFailoverThatTheClientMisses(t *testing.T) {
 		})
 	}
 }
+
+// Brief locks come faster than the distant node's pool can serve them. The lease needs that node once another fails.
+func TestBriefLocksDoNotKeepALeaseFromADistantNode(t *testing.T) {
+	skipIfShort(t)
+	runAdapters(t, 3, func(w *world, adapt adapter) {
+		p := w.newProcessOn(adapt, redlatch.Options{})
+		p.conns[2].setRoundTrip(80 * ms)
+		p.conns[2].inject(anyScript, always, waitForPool(10))
+
+		var load sync.WaitGroup
+		load.Go(func() { w.contend(2*time.Second, 5*ms, p.Mutex("a"), p.Mutex("b"), p.Mutex("c"), p.Mutex("d")) })
+		time.Sleep(1500 * ms)
+		lease := w.lock(p.mutex())
+		load.Wait()
+
+		w.nodes[0].Pause()
+		time.Sleep(2 * expiry)
+		w.release(lease)
+	})
+}

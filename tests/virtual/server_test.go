@@ -342,3 +342,16 @@ func TestBatchNeedsOnlyOneWaitForReplicas(t *testing.T) {
 		wantEqual(w, "waits for releases", primaries[0].waits.Load()-waits, 0)
 	})
 }
+
+// The guard is stored with the lock, so a node that restarts empty no longer knows that clients must use it.
+func TestNodesThatKeptTheirDataStillRequireTheGuard(t *testing.T) {
+	runKinds(t, quorumKinds, func(w *world, k kind) {
+		time.Sleep(time.Minute)
+		lease := w.lock(k.lock(w.newGuardedProcess(10 * time.Second)))
+		w.nodes[0].restartEmpty()
+
+		w.wantGuardMismatch(k.rival(w.newGuardedProcess(0)))
+		wantEqual(w, "the attempt has left a holder", w.nodes[0].exists(k.holdersKey), false)
+		w.release(lease)
+	}, 3)
+}

@@ -238,3 +238,33 @@ func TestOtherHoldersNeitherLowerNorShortenTheStoredToken(t *testing.T) {
 		wantEqual(w, "the stored token", w.nodes[0].token(permit), second.Token())
 	})
 }
+
+// The node fills up between granting the lock and storing the other node's higher token.
+func TestTokenIsStoredOnANodeThatHasBecomeFull(t *testing.T) {
+	runKinds(t, []kind{mutex, writer}, func(w *world, k kind) {
+		w.nodes[0].Step(time.Minute)
+		w.nodes[2].Crash(sim.KeepAll)
+		p := w.newProcess()
+		p.conns[1].inject("extend", once, before(func() { w.nodes[1].StartRejecting(sim.OutOfMemory) }))
+
+		lease := w.tryLock(k.lock(p))
+		w.wantTokenOnMajority(k, lease.Token())
+		w.release(lease)
+	}, 3)
+}
+
+// The fast clock's tokens spread to the other nodes, which keep them until their own clocks have caught up.
+func TestTokensRiseAfterAClockThatWasDaysAheadIsCorrected(t *testing.T) {
+	const lead = 72 * time.Hour
+	run(t, 3, func(w *world) {
+		w.longestTTL = 3 * lead
+		w.nodes[0].Step(lead)
+		w.nodes[2].Crash(sim.KeepAll)
+		last := w.nextToken(w.newProcess().mutex(), 0)
+
+		w.nodes[0].Step(-lead)
+		w.nodes[0].restartEmpty()
+		time.Sleep(time.Hour)
+		w.nextToken(w.newProcess().mutex(), last)
+	})
+}
