@@ -110,6 +110,18 @@ func TestExtensionsDoNotQueueBehindAcquisitions(t *testing.T) {
 	})
 }
 
+func TestAutomaticExtensionsDoNotQueueBehindAcquisitions(t *testing.T) {
+	fake.Run(t, func(t *testing.T) {
+		node := fake.NewNode()
+		client := fake.NewClient(t, &core.Options{Expiry: 3 * time.Second}, node)
+		fake.Lock(t, redlock.NewMutex(client, "m"))
+		occupyAllSlots(t, client, node, fake.Hang)
+
+		fake.Sleep(2 * time.Second)
+		want.Equal(t, "extensions", node.Millis("extend"), []int{1000, 2000})
+	})
+}
+
 // A shardedNode is a cluster in which the first letter of a key names its server. It cannot route keys that start
 // with "?".
 type shardedNode struct{ *fake.Node }
