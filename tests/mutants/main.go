@@ -1,9 +1,8 @@
-// Command mutants breaks one rule of the library after the other, and runs the test that must notice.
+// Command mutants plants bugs in the library one at a time, and checks that a test catches each.
 //
-//	go run ./mutants [-run regexp] [-write]
+//	go run ./mutants [-run regexp] [-v]
 //
-// It ends with an error if a breakage goes unnoticed or does not compile. No file of the library is changed: go test is told to
-// take the broken one instead (-overlay).
+// It fails if a mutant survives or does not compile, or if a test fails without its mutant.
 package main
 
 import (
@@ -12,85 +11,73 @@ import (
 	"fmt"
 	"os"
 	"os/signal"
-	"path/filepath"
 	"regexp"
-	"strings"
 	"time"
 )
 
+var (
+	pattern = flag.String("run", "", "run only the mutants whose rule, file or test matches this `regexp`")
+	verbose = flag.Bool("v", false, "print the output of each test that catches a mutant")
+)
+
 func main() {
-	only := flag.String("run", "", "take only the mutants whose rule, file or test matches")
-	write := flag.Bool("write", false, "write the table of mutants into README.md")
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
 	defer stop()
-	if err := run(ctx, *only, *write); err != nil {
+
+	if err := run(ctx); err != nil {
 		fmt.Fprintln(os.Stderr, "mutants:", err)
 		os.Exit(1)
 	}
 }
 
-func run(ctx context.Context, only string, write bool) error {
-	chosen, err := regexp.Compile(only)
+func run(ctx context.Context) error {
+	selected, err := selectMutants(*pattern)
 	if err != nil {
 		return err
 	}
-	began, table, tried, wrong := time.Now(), "| rule | broken in | noticed by |\n|---|---|---|\n", 0, 0
-	sound := map[string]bool{} // the tests that pass on the library as it is
-	for _, m := range mutants {
-		table += fmt.Sprintf("| %s | `%s` | `%s` |\n", m.rule, m.file, m.test)
-		if !chosen.MatchString(m.rule + " " + m.file + " " + m.test) {
-			continue
-		}
-		if !sound[m.test] {
-			if how, err := fails(ctx, m.test); err != nil {
-				return err
-			} else if how != "" {
-				return fmt.Errorf("%s fails on the library as it is\n%s", m.test, how)
-			}
-			sound[m.test] = true
-		}
-		since := time.Now()
-		noticed, err := m.try(ctx)
+	root, err := repositoryRoot()
+	if err != nil {
+		return err
+	}
+
+	start, caught := time.Now(), 0
+	for _, m := range selected {
+		output, err := m.check(ctx, root)
 		if ctx.Err() != nil {
 			return ctx.Err()
 		}
-		tried++
-		says := "noticed "
-		if !noticed {
-			wrong++
-			says = "SURVIVED"
-		}
-		fmt.Printf("%s %5.1f s  %s  %s\n", says, time.Since(since).Seconds(), m.test, m.rule)
 		if err != nil {
-			fmt.Println(err)
+			fmt.Printf("FAIL    %s\n        %v\n", m.rule, err)
+			continue
+		}
+
+		caught++
+		fmt.Printf("caught  %s\n", m.rule)
+		if *verbose {
+			fmt.Println(output)
 		}
 	}
-	fmt.Printf("%d of %d noticed, in %v\n", tried-wrong, tried, time.Since(began).Round(time.Second))
-	if wrong > 0 {
-		return fmt.Errorf("%d went unnoticed", wrong)
-	}
-	if write && tried == len(mutants) {
-		return replaceTable(filepath.Join(root, "tests/mutants/README.md"), table)
+
+	fmt.Printf("Caught %d of %d mutants in %v.\n", caught, len(selected), time.Since(start).Round(time.Second))
+	if caught < len(selected) {
+		return fmt.Errorf("%d not caught", len(selected)-caught)
 	}
 	return nil
 }
 
-// The marks between which the table stands.
-const (
-	tableBegin = "<!-- written by make mutants -->\n"
-	tableEnd   = "<!-- end of mutants -->\n"
-)
-
-func replaceTable(path, table string) error {
-	text, err := os.ReadFile(path)
+func selectMutants(pattern string) (selected []mutant, err error) {
+	filter, err := regexp.Compile(pattern)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	before, rest, _ := strings.Cut(string(text), tableBegin)
-	_, after, found := strings.Cut(rest, tableEnd)
-	if !found {
-		return fmt.Errorf("%s lacks the marks %q and %q", path, tableBegin, tableEnd)
+	for _, m := range mutants {
+		if filter.MatchString(m.rule + " " + m.file + " " + m.test) {
+			selected = append(selected, m)
+		}
 	}
-	return os.WriteFile(path, []byte(before+tableBegin+table+tableEnd+after), 0o644)
+	if len(selected) == 0 {
+		return nil, fmt.Errorf("no mutant matches %q", pattern)
+	}
+	return selected, nil
 }

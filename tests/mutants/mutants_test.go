@@ -1,31 +1,49 @@
 package main
 
 import (
-	"os/exec"
+	"os"
 	"path"
 	"path/filepath"
+	"strings"
 	"testing"
 
-	"go.uber.org/goleak"
+	"github.com/redlatch/redlatch/internal/want"
 )
 
-func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
-
-// This test fails when you change a line that a mutant breaks, or rename the test that must notice.
+// This test fails if a line that a mutant changes has been edited, or if the mutant's test has been renamed.
 func TestMutantsApply(t *testing.T) {
-	rules := map[string]bool{}
+	root, err := repositoryRoot()
+	want.NoError(t, err)
+
+	seen := map[string]bool{}
 	for _, m := range mutants {
-		if rules[m.rule] || m.old == m.new {
-			t.Errorf("%s: it is there twice, or nothing is changed", m.rule)
+		if seen[m.rule] {
+			t.Errorf("%q is listed twice", m.rule)
 		}
-		rules[m.rule] = true
-		if _, err := m.broken(); err != nil {
-			t.Errorf("%s: %v", m.rule, err)
+		seen[m.rule] = true
+
+		if m.from == m.to || strings.Contains(m.from+m.to, "\n") {
+			t.Errorf("%q: the mutant must change exactly one line", m.rule)
 		}
-		folder, name := path.Split(m.test)
-		files, _ := filepath.Glob(filepath.Join(root, folder, "*_test.go"))
-		if exec.Command("grep", append([]string{"-q", "func " + name + "("}, files...)...).Run() != nil {
-			t.Errorf("%s: there is no test %s", m.rule, m.test)
+		if _, err := m.apply(root); err != nil {
+			t.Errorf("%q: %v", m.rule, err)
+		}
+		if dir, name := path.Split(m.test); !hasTest(t, filepath.Join(root, dir), name) {
+			t.Errorf("%q: there is no test %s", m.rule, m.test)
 		}
 	}
+}
+
+func hasTest(t *testing.T, dir, name string) bool {
+	files, err := filepath.Glob(filepath.Join(dir, "*_test.go"))
+	want.NoError(t, err)
+
+	for _, file := range files {
+		source, err := os.ReadFile(file)
+		want.NoError(t, err)
+		if strings.Contains(string(source), "\nfunc "+name+"(") {
+			return true
+		}
+	}
+	return false
 }
