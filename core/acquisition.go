@@ -211,6 +211,25 @@ func (a *Acquisition) acquireCompleted(n *node, r result) Reply {
 	return reply
 }
 
+// AwaitSlowNodes blocks until the nodes that have not replied to Acquire do so, or are no longer worth waiting for.
+func (a *Acquisition) AwaitSlowNodes(ctx context.Context) {
+	hasReplied := func(node int) bool {
+		a.mu.Lock()
+		defer a.mu.Unlock()
+		return a.nodes[node].inFlight == 0
+	}
+
+	for {
+		select {
+		case <-a.wakeup: // another node has granted the lock
+		case <-a.resource.GraceOver(hasReplied):
+			return
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
 // GrantedNodes returns the indexes of the nodes whose latest reply to Acquire was OK, including
 // replies that have not been read.
 func (a *Acquisition) GrantedNodes() (indexes []int) {

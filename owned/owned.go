@@ -11,6 +11,9 @@
 // and works on one node or on a majority of several. It has no lease, because no process can know that it is
 // still held. Nothing extends it, and closing the provider does not release it.
 //
+// On several nodes, nothing brings a node up to date that has missed an acquisition or a release. Until the TTL
+// ends, the lock then tolerates one failure less. [Lock.ForceRelease] clears such a node.
+//
 // An owner is an identifier, not a secret: anyone who can reach the servers can read it.
 package owned
 
@@ -83,7 +86,8 @@ type HeldError struct {
 	Holder Record
 
 	// SameOwner reports that Acquire found the lock held by the owner that it was called with, for example
-	// because an earlier call succeeded without the caller learning of it.
+	// because an earlier call succeeded and its process then crashed. An earlier call that returned an error is
+	// different: it releases its lock in the background, so that lock must not be relied on.
 	SameOwner bool
 }
 
@@ -135,7 +139,7 @@ func (l *Lock) Acquire(ctx context.Context, owner string, ttl time.Duration, dat
 		}
 
 		// The holder may have left since, or may not have stored its record yet.
-		holder, err := l.read(ctx)
+		holder, err := l.readConfirmed(ctx)
 		if err != nil {
 			return Record{}, err
 		}
@@ -161,6 +165,7 @@ func (l *Lock) tryAcquire(ctx context.Context, owner string, ttl time.Duration, 
 		return Record{}, err
 	}
 	id := acquired.Acquisition.ID()
+	acquired.Acquisition.AwaitSlowNodes(ctx) // they would refuse a commit that overtakes the acquisition
 
 	stateTTL := ttl + opts.TokenRetention
 	args := []string{id, millis(ttl), millis(stateTTL), owner, string(data), strconv.FormatInt(acquired.Token, 10)}
@@ -215,26 +220,45 @@ func (l *Lock) Release(ctx context.Context, owner string) error {
 	return l.remove(ctx, holder.id)
 }
 
-// ForceRelease releases the lock whoever owns it, and returns the record that it removed. The error wraps
-// [ErrNotLocked] if the lock is free. If it is held as an ordinary mutex, whose holder would go on working, the
-// error wraps a [*HeldError]; use package admin for that.
+// ForceRelease releases the lock whoever owns it, and returns the record that it removed. It also clears the
+// nodes that have missed an earlier release; if it finds several records, it returns the latest.
+//
+// The error wraps [ErrNotLocked] if there is nothing to remove. If the lock is held as an ordinary mutex, whose
+// holder would go on working, the error wraps a [*HeldError]; use package admin for that.
 func (l *Lock) ForceRelease(ctx context.Context) (Record, error) {
-	holder, err := l.readHeld(ctx)
+	s, err := l.read(ctx)
 	if err != nil {
 		return Record{}, err
 	}
-	if holder.Owner == "" {
-		return Record{}, l.resource.Wrap(&HeldError{Holder: holder.Record})
+	if h, err := s.possibleHolder(); err == nil && h.id != "" && h.Owner == "" {
+		return Record{}, s.refusal()
 	}
-	if err := l.remove(ctx, holder.id); err != nil {
-		return Record{}, err
+
+	var latest Record
+	for _, h := range s.holders {
+		if h.Owner == "" {
+			continue
+		}
+		if err := l.remove(ctx, h.id); err != nil {
+			return Record{}, err
+		}
+		if h.Token >= latest.Token {
+			latest = h.Record
+		}
 	}
-	return holder.Record, nil
+	if latest.Owner == "" {
+		return Record{}, s.refusal()
+	}
+	return latest, nil
 }
 
-// Get returns the record of the lock's holder. The error wraps [ErrNotLocked] if the lock is free.
+// Get returns the record of the lock's holder. The error wraps [ErrNotLocked] if the lock is free, and a
+// [core.NodeError] if that depends on a node that failed.
 func (l *Lock) Get(ctx context.Context) (Record, error) {
-	holder, err := l.readHeld(ctx)
+	holder, err := l.readConfirmed(ctx)
+	if err == nil && holder.id == "" {
+		err = l.resource.Wrap(ErrNotLocked)
+	}
 	return holder.Record, err
 }
 

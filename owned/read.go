@@ -12,55 +12,62 @@ import (
 	"github.com/redlatch/redlatch/internal/replies"
 )
 
-// A holder is an ID that has the mutex, as the nodes have reported it. The zero value stands for a free lock.
+// A holder is an ID that has the mutex on at least one node. The zero value stands for a free lock.
 type holder struct {
 	Record
 	id       string
 	expiries []time.Time // one for each node that has the ID; zero for a key without a TTL
+	records  int         // how many of those nodes also have its record
 	versions []string    // of the record, by node index; empty for a node that did not report one
 }
 
-// isSettled reports whether the lock has a holder that is not in the middle of Acquire.
-func (h holder) isSettled() bool {
-	parts, _ := ids.Parse(h.id)
-	return h.id != "" && (h.Owner != "" || parts.Mode != spec.Mode)
+// A snapshot is what the nodes have reported about a lock. A node that has missed a release keeps the old holder
+// until its TTL ends, so there can be several.
+type snapshot struct {
+	lock     *Lock
+	holders  map[string]*holder // by ID
+	failures []error            // one for each node that did not reply
 }
 
-// read returns the holder that has a majority of the nodes, or that may have one because some nodes failed.
-func (l *Lock) read(ctx context.Context) (holder, error) {
+func (l *Lock) read(ctx context.Context) (*snapshot, error) {
 	start := time.Now()
 	results, err := l.resource.Run(ctx, core.RunRequest{Script: readScript})
 	if err != nil {
-		return holder{}, err
+		return nil, err
 	}
 
-	holders := map[string]*holder{}
-	var failures []error
+	s := &snapshot{lock: l, holders: map[string]*holder{}}
 	for node, result := range results {
 		var id, owner, data string
 		var millisLeft, token, version int64
 		if result.Err != nil {
-			failures = append(failures, result.Err)
+			s.failures = append(s.failures, result.Err)
 			continue
 		}
 		if !replies.Unpack(result.Value, &id, &millisLeft, &owner, &data, &token, &version) {
-			return holder{}, l.resource.Wrap(l.resource.Unexpected(node, result.Value))
+			return nil, l.resource.Wrap(l.resource.Unexpected(node, result.Value))
 		}
 		if id == "" {
 			continue
 		}
 
-		if holders[id] == nil {
-			holders[id] = &holder{id: id, versions: make([]string, len(results))}
+		if s.holders[id] == nil {
+			s.holders[id] = &holder{id: id, versions: make([]string, len(results))}
 		}
-		h := holders[id]
+		h := s.holders[id]
 		h.expiries = append(h.expiries, expiry(start, millisLeft))
 		if owner != "" {
 			h.Owner, h.Data, h.Token = owner, []byte(data), token
+			h.records++
 			h.versions[node] = strconv.FormatInt(version, 10)
 		}
 	}
-	return l.chooseHolder(holders, failures)
+
+	for _, h := range s.holders {
+		slices.SortFunc(h.expiries, func(a, b time.Time) int { return b.Compare(a) })
+		h.ValidUntil = h.expiries[min(len(h.expiries), l.resource.Quorum())-1]
+	}
+	return s, nil
 }
 
 func expiry(start time.Time, millisLeft int64) time.Time {
@@ -70,42 +77,78 @@ func expiry(start time.Time, millisLeft int64) time.Time {
 	return start.Add(core.Validity(time.Duration(millisLeft) * time.Millisecond))
 }
 
-func (l *Lock) chooseHolder(holders map[string]*holder, failures []error) (holder, error) {
-	quorum := l.resource.Quorum()
-	var candidates []*holder
-	for _, h := range holders {
-		if len(h.expiries)+len(failures) >= quorum {
-			candidates = append(candidates, h)
+// undecided returns the error for a question that only the nodes that failed could settle.
+func (s *snapshot) undecided() error { return s.lock.resource.Wrap(failure.Join(s.failures...)) }
+
+// possibleHolder returns the holder that has a majority of the nodes, or that may have one because some failed.
+// That is enough to renew or release it, because those writes check the ID again.
+func (s *snapshot) possibleHolder() (possible holder, err error) {
+	for _, h := range s.holders {
+		if len(h.expiries)+len(s.failures) < s.lock.resource.Quorum() {
+			continue
 		}
+		if possible.id != "" {
+			return holder{}, s.undecided()
+		}
+		possible = *h
+	}
+	return possible, nil
+}
+
+// confirmedHolder returns only what a majority of the nodes has reported, because callers act on it.
+func (s *snapshot) confirmedHolder() (holder, error) {
+	h, err := s.possibleHolder()
+	if err != nil || h.id == "" {
+		return holder{}, err
 	}
 
-	switch len(candidates) {
-	case 0:
-		return holder{}, nil
-	case 1:
-		h := candidates[0]
-		slices.SortFunc(h.expiries, func(a, b time.Time) int { return b.Compare(a) })
-		h.ValidUntil = h.expiries[min(len(h.expiries), quorum)-1]
-		return *h, nil
-	default: // only the nodes that failed could tell
-		return holder{}, l.resource.Wrap(failure.Join(failures...))
+	switch quorum := s.lock.resource.Quorum(); {
+	case h.records >= quorum:
+		return h, nil
+	case len(h.expiries) < quorum, h.records+len(s.failures) >= quorum:
+		return holder{}, s.undecided()
+	default: // an ordinary mutex, or an Acquire that has not finished
+		h.Record = Record{ValidUntil: h.ValidUntil}
+		return h, nil
 	}
 }
 
-// readHeld is like read, but returns an error if the lock is free.
-func (l *Lock) readHeld(ctx context.Context) (holder, error) {
-	h, err := l.read(ctx)
-	if err == nil && h.id == "" {
-		err = l.resource.Wrap(ErrNotLocked)
-	}
-	return h, err
+// isSettled reports whether the lock has a holder that is not in the middle of Acquire.
+func (h holder) isSettled() bool {
+	parts, _ := ids.Parse(h.id)
+	return h.id != "" && (h.Owner != "" || parts.Mode != spec.Mode)
 }
 
-// readOwnedBy is like read, but returns an error unless owner holds the lock.
+// readConfirmed returns the lock's confirmed holder, or the zero holder if it is free.
+func (l *Lock) readConfirmed(ctx context.Context) (holder, error) {
+	s, err := l.read(ctx)
+	if err != nil {
+		return holder{}, err
+	}
+	return s.confirmedHolder()
+}
+
+// readOwnedBy returns an error unless owner may be holding the lock.
 func (l *Lock) readOwnedBy(ctx context.Context, owner string) (holder, error) {
-	h, err := l.readHeld(ctx)
-	if err == nil && h.Owner != owner {
-		err = l.resource.Wrap(&HeldError{Holder: h.Record})
+	s, err := l.read(ctx)
+	if err != nil {
+		return holder{}, err
 	}
-	return h, err
+	if h, err := s.possibleHolder(); err != nil || h.Owner == owner {
+		return h, err
+	}
+	return holder{}, s.refusal()
+}
+
+// refusal returns the error for a caller that does not hold the lock.
+func (s *snapshot) refusal() error {
+	h, err := s.confirmedHolder()
+	switch {
+	case err != nil:
+		return err
+	case h.id == "":
+		return s.lock.resource.Wrap(ErrNotLocked)
+	default:
+		return s.lock.resource.Wrap(&HeldError{Holder: h.Record})
+	}
 }

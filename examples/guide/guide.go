@@ -123,7 +123,7 @@ func beginDeployment(ctx context.Context, locks *redlatch.Provider, pipeline, co
 	case !errors.As(err, &held):
 		return err
 	case held.SameOwner:
-		return nil // this step is being retried
+		return nil // this step had succeeded, and is being repeated
 	default:
 		return fmt.Errorf("%s is deploying %s", held.Holder.Owner, held.Holder.Data)
 	}

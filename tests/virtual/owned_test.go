@@ -337,7 +337,7 @@ func TestOwnedLockSurvivesTheLossOfAMinority(t *testing.T) {
 		w.nodes[1].Crash(sim.KeepAll)
 		w.wantError(errorOf(p.owned().Get(w.ctx)), errNode)
 		w.nodes[0].do("DEL", "m")
-		w.wantOwner(record)
+		w.wantError(errorOf(p.owned().Get(w.ctx)), errNode)
 		w.wantError(errorOf(p.owned().Renew(w.ctx, "alice", time.Minute)), errNode)
 
 		p.conns[2].inject("remove", once, failWith(errRefused))
@@ -362,6 +362,65 @@ func TestOwnedLockOnAMinorityIsNotHeld(t *testing.T) {
 		time.Sleep(20 * time.Second)
 		w.wantNotLocked()
 		w.own(p, "bob", time.Minute)
+	})
+}
+
+// releaseWithout acquires and releases the owned lock, but leaves it on one node.
+func (w *world) releaseWithout(n *node, p *process, owner string) owned.Record {
+	w.Helper()
+	record := w.own(p, owner, time.Minute)
+	n.Crash(sim.KeepAll)
+	w.check(p.owned().Release(w.ctx, owner))
+	n.Restart(0)
+	wantEqual(w, "the node still has the lock", n.exists("m"), true)
+	return record
+}
+
+func TestNodeThatMissedAReleaseDoesNotVouchForItsOwner(t *testing.T) {
+	run(t, 3, func(w *world) {
+		p := w.newProcess()
+		w.releaseWithout(w.nodes[0], p, "alice")
+		w.nodes[1].Crash(sim.KeepAll)
+
+		w.wantError(errorOf(p.owned().Acquire(w.ctx, "alice", time.Minute, nil)), errNode)
+		w.wantError(errorOf(p.owned().Get(w.ctx)), errNode)
+		w.wantError(p.owned().Release(w.ctx, "bob"), errNode)
+
+		w.nodes[1].Restart(0)
+		w.wantOwner(w.own(p, "bob", time.Minute))
+	})
+}
+
+func TestRecordOnAMinorityIsNotReported(t *testing.T) {
+	run(t, 3, func(w *world) {
+		p := w.newProcess()
+		w.own(p, "alice", time.Minute)
+		w.nodes[1].do("DEL", recordKey) // as if the commit had reached only one node
+		w.nodes[2].do("DEL", recordKey)
+
+		w.wantHeldBy(errorOf(p.owned().Acquire(w.ctx, "alice", time.Minute, nil)), owned.Record{}, false)
+	})
+}
+
+func TestForceReleaseClearsNodesThatMissedARelease(t *testing.T) {
+	run(t, 3, func(w *world) {
+		p := w.newProcess()
+		w.releaseWithout(w.nodes[0], p, "alice")
+		latest := w.own(p, "bob", time.Minute)
+
+		removed, err := p.owned().ForceRelease(w.ctx)
+		w.check(err)
+		w.wantRecord(removed, latest)
+		w.eachNode(func(n *node) { wantEqual(w, "the node has the lock", n.exists("m"), false) })
+	})
+}
+
+func TestOwnedLockIsStoredOnASlowNode(t *testing.T) {
+	run(t, 3, func(w *world) {
+		p := w.newProcess()
+		p.conns[2].inject("acquire", once, delayRequest(20*ms))
+		w.own(p, "alice", time.Minute)
+		wantEqual(w, "the slow node has the record", w.nodes[2].exists(recordKey), true)
 	})
 }
 
