@@ -119,26 +119,27 @@ func (r *release) finishFirstTry(reply Reply, willRetry bool) {
 	}
 }
 
-// retry repeats the release in the background. Closing the client cuts each wait short.
+// retry repeats the release in the background.
 func (r *release) retry(failed bool) {
-	client := r.node.client
-	defer client.backgroundWork.done()
+	defer r.node.client.backgroundWork.done()
 
 	if failed && !r.retryUntilConfirmed() {
 		return
 	}
 
-	// A stray Acquire can reach the server after the release, for instance when a paused server
-	// resumes and reads its connections in a different order. Another release, a little later,
-	// removes it. If it comes later still, the lock stays taken until it expires.
-	if r.strayAcquire {
-		backoff.Sleep(client.background, tuning.MaxBackoff)
-		r.node.sendAndWait(requestLane, r.newCall())
+	// A stray Acquire can reach the server after the release, and take the lock again. That is usual after a
+	// stall, because a retransmission first has to open a connection. So the release is repeated for about a
+	// second, even if the client is closing. If the Acquire comes later still, the lock expires by its TTL.
+	for delay := tuning.MinBackoff; r.strayAcquire && delay < tuning.MaxBackoff; delay *= 2 {
+		time.Sleep(delay)
+		if r.node.sendAndWait(requestLane, r.newCall()).err != nil {
+			return
+		}
 	}
 }
 
 // retryUntilConfirmed returns false if it gives up, because the lock must have expired by then or the
-// client is closing.
+// client is closing. Closing cuts the wait for the last try short.
 func (r *release) retryUntilConfirmed() bool {
 	a, client := r.acquisition, r.node.client
 	a.mu.Lock()

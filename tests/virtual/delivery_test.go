@@ -313,3 +313,28 @@ func TestReleaseWaitsForStalledNodesUntilTimeout(t *testing.T) {
 		wantBetween(w, "the time until Release gave up", took, timeout, timeout+promptly)
 	})
 }
+
+func TestStrayAcquireThatArrivesSoonIsCleanedUpAtOnce(t *testing.T) {
+	runAllKinds(t, func(w *world, k kind) {
+		p := w.newProcess()
+		w.wantFree(k.lock(p))
+		p.inject("acquire", once, delayRequest(250*ms)) // the retransmission overtakes it by about 50 ms
+		w.wantFree(k.lock(p))
+
+		time.Sleep(200 * ms)
+		w.wantFree(k.rival(w.newProcess()))
+	})
+}
+
+func TestCloseCleansUpAStrayAcquire(t *testing.T) {
+	runAllKinds(t, func(w *world, k kind) {
+		p := w.newProcess()
+		w.wantFree(k.lock(p))
+		p.inject("acquire", once, delayRequest(500*ms))
+		w.wantFree(k.lock(p))
+		w.check(p.Close())
+
+		time.Sleep(time.Second)
+		w.wantFree(k.rival(w.newProcess()))
+	})
+}
