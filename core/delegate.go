@@ -5,6 +5,7 @@ import (
 	"errors"
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/redlatch/redlatch/internal/failure"
 	"github.com/redlatch/redlatch/internal/tuning"
@@ -37,18 +38,35 @@ func (d *delegate) run() {
 	defer r.client.userWork.done()
 	defer d.running.Done()
 
-	d.waiter = r.spec.Algorithm.NewWaiter(r)
+	for d.ctx.Err() == nil {
+		d.waiter = r.spec.Algorithm.NewWaiter(r)
+		if d.tryUntilStuck() {
+			return
+		}
+		d.waiter.Leave()
+	}
+}
+
+// tryUntilStuck makes attempts with d.waiter, and returns true once a caller has got the lock. It returns false if
+// the delegate is canceled, or if the attempts have been failing for as long as the lock's TTL.
+//
+// The nodes may be granting those attempts, with replies that are lost or too slow. Each attempt renews the grant,
+// so without the limit this waiter would keep everyone else out for longer than a crashed holder does.
+func (d *delegate) tryUntilStuck() bool {
+	lastRefusal := time.Now()
 	for {
 		acquired, err := d.waiter.Attempt(d.ctx, d.tokens())
 		if err == nil {
-			d.deliver(acquired)
-			return
+			return d.deliver(acquired)
 		}
+		if errors.Is(err, ErrNotAcquired) {
+			lastRefusal = time.Now()
+		}
+		isStuck := time.Since(lastRefusal) > d.queue.resource.timing.ttl
 
 		d.blocked(err)
-		if !d.await() {
-			d.waiter.Leave()
-			return
+		if !d.await() || isStuck {
+			return false
 		}
 	}
 }
@@ -64,16 +82,17 @@ func (d *delegate) await() bool {
 	return d.ctx.Err() == nil
 }
 
-// deliver gives the acquired lock to the caller at the front of the queue, or releases it if there is none.
-func (d *delegate) deliver(acquired Acquired) {
+// deliver gives the acquired lock to the caller at the front of the queue. It returns false if the delegate has
+// been canceled.
+func (d *delegate) deliver(acquired Acquired) bool {
 	c, cohort := d.takeCaller(acquired)
 	if c == nil {
-		d.waiter.Leave()
-		return
+		return false
 	}
 
 	lease, err := d.queue.resource.hold(acquired, c, cohort)
 	c.ready <- outcome{lease, err}
+	return true
 }
 
 // tokens returns how many fencing tokens the next attempt should ask for. It is more than one if the lock

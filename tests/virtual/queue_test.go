@@ -591,3 +591,23 @@ func TestDeadWaitersThatCouldNotBeNotifiedAreSkipped(t *testing.T) {
 		})
 	}
 }
+
+func TestWaiterThatCannotUseItsGrantLetsOthersThrough(t *testing.T) {
+	const ttl = 2 * time.Second
+	faults := map[string]fault{"slow replies": delayReply(ttl/2 + 100*ms), "lost replies": dropReply}
+
+	for name, f := range faults {
+		t.Run(name, func(t *testing.T) {
+			runKinds(t, []kind{mutex, permit}, func(w *world, k kind) {
+				lease, stuck := w.lock(k.lock(w.newProcess())), w.newProcess()
+				first := w.wait(w.withTTL(k.lock(stuck), ttl))
+				defer first.cancel()
+				next := w.wait(k.lock(w.newProcess()))
+
+				stuck.inject("acquire", always, f)
+				w.release(lease)
+				w.release(next.granted(10 * time.Second))
+			}, 1, 3)
+		})
+	}
+}
