@@ -2,6 +2,7 @@ package core
 
 import (
 	"container/list"
+	"errors"
 	"slices"
 	"time"
 
@@ -55,9 +56,13 @@ type outcome struct {
 
 // wait queues c behind the other callers in this process, and returns when it has the lock.
 func (r *Resource) wait(c *caller) (*Lease, error) {
-	if err := checkDeadlock(c.ctx, r); err != nil {
-		return nil, err
+	switch own := liveLeasesOn(c.ctx, r); {
+	case len(own) > 0 && !hasRoomBeside(r, own):
+		return nil, deadlockError(own[0])
+	case len(own) > 0 && r.spec.Weight == 0:
+		return r.readAgain(c, own[0])
 	}
+
 	q, err := r.enqueue(c)
 	if err != nil {
 		return nil, err
@@ -69,6 +74,16 @@ func (r *Resource) wait(c *caller) (*Lease, error) {
 	case <-c.ctx.Done():
 		return q.leave(c)
 	}
+}
+
+// readAgain acquires a read lock for a caller that already has one. It must not wait, because only a writer can be
+// in its way, and that writer is waiting for the first lease.
+func (r *Resource) readAgain(c *caller, first *Lease) (*Lease, error) {
+	lease, err := r.try(c)
+	if errors.Is(err, ErrNotAcquired) {
+		return nil, deadlockError(first)
+	}
+	return lease, err
 }
 
 // enqueue adds c to the lock's queue, which it creates if necessary.
@@ -190,16 +205,4 @@ func (q *localQueue) failCallersLocked(err error, shouldFail func(*caller) bool)
 		}
 	}
 	q.rebalanceLocked()
-}
-
-// hasLocalWriter reports whether a goroutine of this process is waiting to be the only holder of r.
-func (r *Resource) hasLocalWriter() bool {
-	r.client.mu.Lock()
-	defer r.client.mu.Unlock()
-	for _, q := range r.client.queues {
-		if q.resource.spec.Weight > 0 && q.callers.Len() > 0 && q.resource.SameLock(r) {
-			return true
-		}
-	}
-	return false
 }

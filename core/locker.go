@@ -56,33 +56,29 @@ func WithoutLeases(ctx context.Context) context.Context {
 // carries, and nil otherwise. This module's locks check that themselves. A custom [Locker] that admits
 // only one holder should call Deadlock at the start of Lock.
 //
-// Readers do not wait for each other unless a writer is between them, and a semaphore waits only if ctx
-// carries too many of its permits. A custom Locker waits for the leases of any Locker that equals it.
+// Readers do not wait for each other, so Deadlock returns nil for them, although RLock returns ErrDeadlock if
+// it finds a writer waiting in between. A semaphore waits only if ctx carries too many of its permits.
+// A custom Locker waits for the leases of any Locker that equals it.
 func Deadlock(ctx context.Context, l Locker) error {
-	if err := checkDeadlock(ctx, l); err != nil {
-		return fmt.Errorf("redlatch: lock %q: %w", l.Name(), err)
+	if own := liveLeasesOn(ctx, l); len(own) > 0 && !hasRoomBeside(Innermost(l), own) {
+		return fmt.Errorf("redlatch: lock %q: %w", l.Name(), deadlockError(own[0]))
 	}
 	return nil
 }
 
-func checkDeadlock(ctx context.Context, l Locker) error {
-	leases := carriedLeases(ctx)
-	if len(leases) == 0 {
-		return nil
-	}
+func deadlockError(own *Lease) error {
+	return fmt.Errorf("%w: the context carries a lease on the same lock (token %d); "+
+		"release it first, or use WithoutLeases if another goroutine will", ErrDeadlock, own.token)
+}
 
-	wanted := Innermost(l)
-	var own []*Lease // the live leases on the wanted lock
-	for _, lease := range leases {
-		if sameLock(wanted, Innermost(lease.lock)) && !slices.Contains(own, lease) && lease.check() == nil {
+// liveLeasesOn returns the live leases that ctx carries on the same lock as l.
+func liveLeasesOn(ctx context.Context, l Locker) (own []*Lease) {
+	for _, lease := range carriedLeases(ctx) {
+		if sameLock(Innermost(l), Innermost(lease.lock)) && !slices.Contains(own, lease) && lease.check() == nil {
 			own = append(own, lease)
 		}
 	}
-	if len(own) == 0 || hasRoomBeside(wanted, own) {
-		return nil
-	}
-	return fmt.Errorf("%w: the context carries a lease on the same lock (token %d); "+
-		"release it first, or use WithoutLeases if another goroutine will", ErrDeadlock, own[0].token)
+	return own
 }
 
 // carriedLeases returns all the leases that ctx carries, with groups replaced by their members.
@@ -123,8 +119,7 @@ func hasRoomBeside(wanted Locker, leases []*Lease) bool {
 		}
 	}
 	if r.spec.Weight == 0 {
-		// A waiting writer stops later readers, and waits for the earlier ones.
-		return weight == 0 && !r.hasLocalWriter()
+		return weight == 0
 	}
 	return readers == 0 && weight+r.spec.Weight <= r.spec.Capacity
 }

@@ -86,19 +86,14 @@ func TestLockDetectsDeadlockOnlyWhileTheLeaseIsCarriedAndLive(t *testing.T) {
 	})
 }
 
-func TestSecondReadLockDeadlocksBehindALocalWriter(t *testing.T) {
+func TestSecondReadLockDoesNotWait(t *testing.T) {
 	fake.Run(t, func(t *testing.T) {
 		node := fake.NewNode()
-		client := fake.NewClient(t, nil, node)
-		rw := redlock.NewRWMutex(client, "m")
+		rw := redlock.NewRWMutex(fake.NewClient(t, nil, node), "m")
 		reading := fake.Lock(t, rw.RLocker()).Context()
+		fake.Go(reading, rw.RLock).Lease(t)
 
-		node.On("acquire", fake.Queue(1))
-		fake.Go(t.Context(), rw.RLock)
-		fake.Go(t.Context(), redlock.NewRWMutex(client, "other").Lock)
-		want.NoError(t, core.Deadlock(reading, rw.RLocker()))
-
-		fake.Go(t.Context(), rw.Lock)
-		want.ErrorIs(t, core.Deadlock(reading, rw.RLocker()), core.ErrDeadlock)
+		node.On("acquire", fake.Refuse)
+		want.ErrorIs(t, fake.Go(reading, rw.RLock).Err(), core.ErrDeadlock)
 	})
 }

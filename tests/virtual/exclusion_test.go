@@ -336,3 +336,18 @@ func TestOnlyMutexesAndSemaphoresCannotShareAName(t *testing.T) {
 		})
 	}
 }
+
+func TestSecondReadLockDeadlocksBehindAWaitingWriter(t *testing.T) {
+	runOn1And3(t, func(w *world) {
+		p := w.newProcess()
+		for _, writer := range []*process{p, w.newProcess()} {
+			lease := w.lock(p.reader())
+			waiting := w.wait(writer.writer())
+
+			_, err := p.reader().Lock(lease.Context())
+			w.wantError(err, redlatch.ErrDeadlock)
+			w.release(lease)
+			w.release(waiting.granted(time.Second))
+		}
+	})
+}
