@@ -119,7 +119,9 @@ func (b *batch) recordFailedCopy(err error) {
 	q := b.batcher
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	b.lastFailure = err
+	if b.lastFailure == nil || !wrapsContextError(err) { // a timeout must not hide a more telling error
+		b.lastFailure = err
+	}
 	if !failure.Rejected(err) && !errors.Is(err, ErrPoolExhausted) && !isUnrecoverable(err) {
 		b.unanswered++
 	}
@@ -238,18 +240,21 @@ func (b *batch) fail() {
 // would mistake for that of their own context.
 func (b *batch) errorLocked(waited time.Duration) error {
 	err := b.lastFailure
-	wrapsContextError := errors.Is(err, context.DeadlineExceeded) || errors.Is(err, context.Canceled)
 	timedOut := !time.Now().Before(b.deadline)
 	switch {
-	case err == nil, timedOut && wrapsContextError:
+	case err == nil, timedOut && wrapsContextError(err):
 		return timeoutError(waited)
 	case timedOut:
 		return fmt.Errorf("%w: %w", timeoutError(waited), err)
-	case wrapsContextError:
+	case wrapsContextError(err):
 		return fmt.Errorf("%w: %s", ErrTimeout, err.Error())
 	default:
 		return err
 	}
+}
+
+func wrapsContextError(err error) bool {
+	return errors.Is(err, context.DeadlineExceeded) || errors.Is(err, context.Canceled)
 }
 
 // completeLocked marks the batch as completed, and reports whether it was not already.

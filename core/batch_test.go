@@ -204,3 +204,13 @@ func TestQueuedCallsSurviveAQuickFailure(t *testing.T) {
 		want.NoError(t, tryLockErr(t, redlock.NewMutex(client, "queued")))
 	})
 }
+
+func TestTimeoutDoesNotHideARefusedConnection(t *testing.T) {
+	fake.Run(t, func(t *testing.T) {
+		node := fake.NewNode()
+		timesOut := fake.After(300*ms, fake.Reply(context.DeadlineExceeded))
+		node.On("acquire", fake.After(400*ms, fake.Unreachable), timesOut)
+
+		want.ErrorContains(t, tryLockErr(t, newMutex(t, nil, node)), "refused")
+	})
+}
