@@ -39,6 +39,7 @@
 // # Hooks
 //
 // Every call reaches hooks as a pipeline, without the values of any caller's context. Its commands embed a
-// *redis.Cmd, so use the methods of redis.Cmder instead of a type assertion. The first call of each script on
-// a server fails with NOSCRIPT, which a tracer shows as an error.
+// *redis.Cmd, so use the methods of redis.Cmder instead of a type assertion. Until a server has cached a
+// script, as after a restart, its calls fail with NOSCRIPT and are repeated. A tracer shows these as errors, and
+// a circuit breaker must not count them.
 package goredis
