@@ -191,7 +191,8 @@ func (a *Acquisition) acquireCompleted(n *node, r result) Reply {
 	if state.status == Queued && reply.Status == Queued && !reply.wasQueued {
 		a.missedTurns++
 	}
-	if state.status != OK && reply.Status == OK {
+	isNewGrant := state.status != OK && reply.Status == OK
+	if isNewGrant || reply.Status == Refused {
 		signal(a.wakeup) // the round may have ended without this reply
 	}
 	state.status = reply.Status
@@ -221,7 +222,7 @@ func (a *Acquisition) AwaitSlowNodes(ctx context.Context) {
 
 	for {
 		select {
-		case <-a.wakeup: // another node has granted the lock
+		case <-a.wakeup: // another node has replied
 		case <-a.resource.GraceOver(hasReplied):
 			return
 		case <-ctx.Done():

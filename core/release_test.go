@@ -165,8 +165,8 @@ func TestFailedAttemptIsReleasedOnlyIfItMayHaveRun(t *testing.T) {
 		"proxy error": {[]fake.Handler{fake.Error("ERR Connection timed out")}, []int{0}},
 
 		// An unanswered copy may still arrive, so a second release follows.
-		"no reply":              {[]fake.Handler{fake.Hang}, []int{3000, 4000}},
-		"lost copy and refusal": {[]fake.Handler{fake.Disconnect, fake.Refuse}, []int{0, 1000}},
+		"no reply":              {[]fake.Handler{fake.Hang}, []int{3000, 3010, 3030, 3070, 3150, 3310, 3630, 4270}},
+		"lost copy and refusal": {[]fake.Handler{fake.Disconnect, fake.Refuse}, []int{0, 10, 30, 70, 150, 310, 630, 1270}},
 	} {
 		fake.Subtest(t, name, func(t *testing.T) {
 			node := fake.NewNode()

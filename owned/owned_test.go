@@ -153,8 +153,8 @@ func TestGetReturnsTheHolderOfAMajority(t *testing.T) {
 		message string // of the error, if there is one
 	}{
 		"majority":                 {reads: []fake.Handler{heldByAlice, heldByBob, heldByAlice}},
-		"possible majority":        {reads: []fake.Handler{heldByAlice, free, fake.Loading}},
-		"record on one node":       {reads: []fake.Handler{heldByAlice, uncommitted, free}},
+		"possible majority":        {[]fake.Handler{heldByAlice, free, fake.Loading}, "node 2: LOADING"},
+		"record on one node":       {[]fake.Handler{heldByAlice, uncommitted, fake.Loading}, "node 2: LOADING"},
 		"expiries differ":          {reads: []fake.Handler{aliceHolds(10, 0), aliceHolds(5000, 0), heldByAlice}},
 		"minority":                 {[]fake.Handler{heldByAlice, free, free}, "not locked"},
 		"the failed node can tell": {[]fake.Handler{heldByAlice, heldByBob, fake.Loading}, "node 2: LOADING"},

@@ -237,7 +237,7 @@ func TestStrayAcquireIsCleanedUp(t *testing.T) {
 			runAllKinds(t, func(w *world, k kind) {
 				p := w.newProcess()
 				w.wantFree(k.lock(p))
-				p.inject("acquire", once, delayRequest(500*ms))
+				p.inject("acquire", once, delayRequest(600*ms)) // it arrives between two repeats of the release
 				if refused {
 					lease := w.lock(k.rival(w.newProcess()))
 					w.wantBusy(k.lock(p))
@@ -246,7 +246,7 @@ func TestStrayAcquireIsCleanedUp(t *testing.T) {
 					w.wantFree(k.lock(p))
 				}
 
-				time.Sleep(400 * ms)
+				time.Sleep(450 * ms)
 				wantEqual(w, "holders after the stray call", len(w.nodes[0].holders(k)), 1)
 				time.Sleep(tuning.MaxBackoff)
 				w.wantFree(k.rival(w.newProcess()))
