@@ -565,8 +565,8 @@ var mutants = []mutant{
 	{
 		rule: "Only the owner can renew or release an owned lock.",
 		file: "owned/read.go",
-		from: "h.Owner != owner {",
-		to:   `h.Owner == "" {`,
+		from: "h.Owner == owner {",
+		to:   `h.Owner != "" {`,
 		test: "owned/TestOnlyTheOwnerCanRenewAndRelease",
 	},
 	{
