@@ -32,6 +32,7 @@ var Rules = []Rule{
 	{"NOREPLICAS", Transient, false, "too few replicas are connected, or have acknowledged the write"},
 	{"ERR max number of clients", Transient, false, "the server has reached maxclients"},
 	{"UNBLOCKED", Transient, false, "the server became a replica during the call"},
+	{"ERR WAIT cannot be used with", Transient, false, "the server became a replica just before WAIT"},
 	{"NOGOODSLAVE", Transient, false, "Sentinel has not found a replica to promote"},
 	{"INPROG", Transient, false, "a Sentinel failover is in progress"},
 	{"NOQUORUM", Transient, false, "too few Sentinels are reachable"},
