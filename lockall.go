@@ -87,8 +87,8 @@ func acquireMembers(ctx context.Context, members []*member) error {
 		if m.lease == nil {
 			var err error
 			if m.lease, err = m.Lock(waitCtx); err != nil {
-				if ctx.Err() == nil && waitCtx.Err() != nil {
-					return context.Cause(waitCtx)
+				if loss := context.Cause(waitCtx); loss != nil && !errors.Is(loss, context.Cause(ctx)) {
+					return loss
 				}
 				return err
 			}

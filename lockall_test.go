@@ -4,6 +4,7 @@ package redlatch_test
 
 import (
 	"context"
+	"errors"
 	"testing"
 	"time"
 
@@ -97,6 +98,32 @@ func TestLockAllReleasesEverythingIfItFails(t *testing.T) {
 		err = fake.Go(t.Context(), lockAll(redlatch.HoldAtMost(a, time.Second), b)).Err()
 		want.ErrorIs(t, err, redlatch.ErrLost)
 		want.Equal(t, "a is free after a loss", isFree(t, a), true)
+	})
+}
+
+// A lateLocker calls afterLock when Lock is about to return.
+type lateLocker struct {
+	redlatch.Locker
+	afterLock func()
+}
+
+func (l lateLocker) Unwrap() redlatch.Locker { return l.Locker }
+
+func (l lateLocker) Lock(ctx context.Context) (*redlatch.Lease, error) {
+	defer l.afterLock()
+	return l.Locker.Lock(ctx)
+}
+
+func TestLockAllReportsALossThatCameBeforeTheEndOfItsContext(t *testing.T) {
+	fake.Run(t, func(t *testing.T) {
+		locks := newProvider(t, fake.NewMutexNode())
+		a, b := redlatch.HoldAtMost(locks.Mutex("a"), time.Second), locks.Mutex("b")
+		fake.Lock(t, b)
+
+		ctx, cancel := context.WithCancel(t.Context())
+		_, err := redlatch.LockAll(ctx, a, lateLocker{b, cancel})
+		want.ErrorIs(t, err, redlatch.ErrLost)
+		want.Equal(t, "the error reports contention", errors.Is(err, redlatch.ErrNotAcquired), false)
 	})
 }
 
