@@ -148,6 +148,9 @@ func (p *plan) chooseMachineFaults(r chooser) {
 	case r.chance(0.25):
 		p.workload.Options.MinReplicas, p.replicationLag = 1, 2*p.cluster.MaxLatency
 		p.machineFaults = append(p.machineFaults, failover, replicaStalled)
+
+		// No copy of a holder is expendable then, because a failover may lose the others if they were not acknowledged.
+		p.machineFaults = slices.DeleteFunc(p.machineFaults, func(f sim.Fault) bool { return f == holdersEvicted })
 	}
 
 	losesLocks := p.has(sim.NodeLostRecent) || p.has(sim.NodeLostAll)

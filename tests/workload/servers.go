@@ -75,12 +75,15 @@ func (c *Config) CheckKeys(emit func(Event), stopped bool, command CommandFunc) 
 		millis, _ := strconv.Atoi(fmt.Sprint(reply))
 		ttl, role := time.Duration(millis)*time.Millisecond, RoleOf(key.(string))
 
+		// The details of waiters have no effect without their queue, and outlast it if it was evicted.
+		blocksOthers := role == HoldersKey || (role == QueueKey && strings.HasSuffix(key.(string), "queue"))
+
 		switch limit := c.MaxKeyTTL(role); {
 		case ttl == noExpiry:
 			emit(NewViolation(RuleLeftovers, "the key %q has no TTL", key))
 		case ttl > limit:
 			emit(NewViolation(RuleLeftovers, "the key %q has a TTL of %v, but should have at most %v", key, ttl, limit))
-		case stopped && ttl > 0 && (role == HoldersKey || role == QueueKey):
+		case stopped && ttl > 0 && blocksOthers:
 			emit(NewViolation(RuleAvailability, "the clients have stopped, but the key %q remains for %v", key, ttl))
 		}
 	}
