@@ -19,6 +19,13 @@
 // five pooled connections per second, so a lease with the default Expiry is at risk if more than about 50 are
 // idle. Set ConnMaxIdleTime below the gateway's idle timeout; its default is 30 minutes.
 //
+// # Cluster failovers
+//
+// When a server stops replying, the adapter makes a cluster client reload its slot map. The client asks a random
+// server for that. If it picks one that has vanished without refusing connections, it dials it DialerRetries
+// times for DialTimeout each, 25 s in recent versions, and leases on that shard may be lost. Keep the product of
+// the two below a third of Expiry.
+//
 // # Retries
 //
 // Before version 9.19, go-redis sends a pipeline again if its connection breaks, or if its first command gets
