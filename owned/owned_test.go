@@ -155,6 +155,7 @@ func TestGetReturnsTheHolderOfAMajority(t *testing.T) {
 		"majority":                 {reads: []fake.Handler{heldByAlice, heldByBob, heldByAlice}},
 		"possible majority":        {[]fake.Handler{heldByAlice, free, fake.Loading}, "node 2: LOADING"},
 		"record on one node":       {[]fake.Handler{heldByAlice, uncommitted, fake.Loading}, "node 2: LOADING"},
+		"two expiries differ":      {reads: []fake.Handler{aliceHolds(5000, 0), heldByAlice, free}},
 		"expiries differ":          {reads: []fake.Handler{aliceHolds(10, 0), aliceHolds(5000, 0), heldByAlice}},
 		"minority":                 {[]fake.Handler{heldByAlice, free, free}, "not locked"},
 		"the failed node can tell": {[]fake.Handler{heldByAlice, heldByBob, fake.Loading}, "node 2: LOADING"},

@@ -130,6 +130,13 @@ func TestReadersShareTheLock(t *testing.T) {
 	})
 }
 
+func TestLabelDoesNotMakeAWriterLookLikeAReader(t *testing.T) {
+	run(t, 1, func(w *world) {
+		w.lock(w.newProcessWith(redlatch.Options{Label: "read:7"}).writer())
+		w.wantBusy(w.newProcess().reader())
+	})
+}
+
 func TestDeadReaderBlocksWritersOnlyForItsOwnExpiry(t *testing.T) {
 	for _, tt := range []struct{ dead, live time.Duration }{
 		{10 * time.Second, 10 * time.Second},

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/redlatch/redlatch"
+	"github.com/redlatch/redlatch/core"
 	"github.com/redlatch/redlatch/internal/tuning"
 	"github.com/redlatch/redlatch/tests/sim"
 )
@@ -382,6 +383,20 @@ func TestRepairWaitsForAnotherHolder(t *testing.T) {
 		w.release(lease)
 		w.release(next.granted(promptly))
 	}, 3)
+}
+
+// A repair queues with a negative ticket, and a ticket of 0 would mean that the waiter has none.
+func TestWaiterBehindARepairGetsAValidTicket(t *testing.T) {
+	run(t, 3, func(w *world) {
+		n := w.nodes[0]
+		n.plantHolder(mutex, time.Minute)
+		w.tryLock(w.newProcess().mutex())
+		onlyFirstNode := func(conns []*conn) []core.Scripter { return fullAdapter(conns[:1]) }
+		w.wait(w.newProcessOn(onlyFirstNode, rarelyPolls).mutex())
+
+		queue := n.list("ZRANGE", mutex.queueKey(), "0", "-1", "WITHSCORES")
+		wantEqual(w, "the tickets", queue[1]+" "+queue[3], "-1 1")
+	})
 }
 
 func TestNodeThatFailedTheAcquisitionIsRepairedAtTheNextExtension(t *testing.T) {

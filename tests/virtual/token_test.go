@@ -219,6 +219,22 @@ func TestTokenAheadOfTheClockIsKeptUntilTheClockOvertakesIt(t *testing.T) {
 	})
 }
 
+// The slower nodes get the token from extend.lua, and the node that issued it is gone by the next acquisition.
+func TestTokenFromAFastNodeIsKeptByTheOthers(t *testing.T) {
+	run(t, 3, func(w *world) {
+		w.longestTTL = 2 * time.Hour
+		crashing := w.newProcess()
+		w.nodes[0].Step(time.Hour)
+		crashing.conns[2].setRoundTrip(promptly)
+		last := w.lock(crashing.mutex()).Token()
+		crashing.kill()
+
+		w.nodes[0].Crash(sim.KeepNone)
+		time.Sleep(20 * time.Minute)
+		w.nextToken(w.newProcess().mutex(), last)
+	})
+}
+
 func TestExtensionRestoresAnEvictedToken(t *testing.T) {
 	runKinds(t, fencedKinds, func(w *world, k kind) {
 		lease := w.lock(k.lock(w.newProcess()))

@@ -135,6 +135,18 @@ func TestExtendSetsALongerOrShorterTTL(t *testing.T) {
 	})
 }
 
+// The node must compare the versions of the requests as numbers: as text, 10 comes before 9.
+func TestTenthExtendCanShortenTheTTL(t *testing.T) {
+	run(t, 1, func(w *world) {
+		lease := w.lock(w.withTTL(w.newProcess().mutex(), time.Minute))
+		for range 9 {
+			w.check(lease.Extend(w.ctx, time.Minute))
+		}
+		w.check(lease.Extend(w.ctx, time.Second))
+		wantBetween(w, "the TTL", w.nodes[0].ttl("m"), time.Second-promptly, time.Second)
+	})
+}
+
 func TestExtendKeepsTheTokenForAsLongAsTheLock(t *testing.T) {
 	runKinds(t, fencedKinds, func(w *world, k kind) {
 		lease := w.lock(w.withTTL(k.lock(w.newProcess()), time.Second))
