@@ -45,6 +45,13 @@ var mutants = []mutant{
 		to:   `return key + ":"`,
 		test: "internal/keys/TestSiblingPrefix",
 	},
+	{
+		rule: "A node's mark is renewed after the machine has been suspended.",
+		file: "core/marks.go",
+		from: "c.now().until(writtenAt.add(tuning.MarkTTL/2)) > 0",
+		to:   "c.now().Before(writtenAt.add(tuning.MarkTTL/2))",
+		test: "core/TestMarkIsRenewedAfterASuspend",
+	},
 
 	// Validity.
 	{
@@ -88,6 +95,13 @@ var mutants = []mutant{
 		from: "now := h.checkDeadlineLocked() // a lease whose deadline has passed is not revived",
 		to:   "now := h.resource.client.now()",
 		test: "core/TestReplyDoesNotReviveALeaseAfterASuspend",
+	},
+	{
+		rule: "Setting the wall clock back does not revive a deadline.",
+		file: "core/held.go",
+		from: "h.deadline = now.add(now.until(h.deadline))",
+		to:   "",
+		test: "core/TestSettingTheClockBackDoesNotReviveAFixedTTL",
 	},
 	{
 		rule: "A grant with less than MinValidity left is rejected.",
@@ -243,6 +257,13 @@ var mutants = []mutant{
 		test: "tests/virtual/TestWaiterDoesNotKeepAMinority",
 	},
 	{
+		rule: "A waiter that cannot use its grant lets others through.",
+		file: "core/delegate.go",
+		from: "time.Since(lastRefusal) > d.queue.resource.timing.ttl",
+		to:   "time.Since(lastRefusal) > maxDuration",
+		test: "tests/virtual/TestWaiterThatCannotUseItsGrantLetsOthersThrough",
+	},
+	{
 		rule: "TryLock tries again after a split vote.",
 		file: "redlock/acquire.go",
 		from: "len(acquisition.GrantedNodes()) > 0",
@@ -337,6 +358,13 @@ var mutants = []mutant{
 		to:   "retry := !failed",
 		test: "tests/virtual/TestFailedReleaseIsRetriedInTheBackground",
 	},
+	{
+		rule: "A release is repeated while a stray acquire may follow it.",
+		file: "core/release.go",
+		from: "r.strayAcquire = state.strayCopy",
+		to:   "",
+		test: "tests/virtual/TestStrayAcquireThatArrivesSoonIsCleanedUpAtOnce",
+	},
 
 	// Sending.
 	{
@@ -419,6 +447,13 @@ var mutants = []mutant{
 		test: "tests/virtual/TestOwnRetryOfAReleaseIsNotALoss",
 	},
 	{
+		rule: "A lock that expires during its release is not reported as lost.",
+		file: "core/locklease.go",
+		from: "h.resource.client.now().until(h.deadline) <= 0",
+		to:   "false",
+		test: "core/TestLockThatExpiresDuringItsReleaseIsNoLoss",
+	},
+	{
 		rule: "Do does not wait for the release beyond its caller's deadline.",
 		file: "core/locklease.go",
 		from: "err := wait(ctx)",
@@ -454,11 +489,25 @@ var mutants = []mutant{
 		test: "tests/virtual/TestWaitForReadyWaitsOutOnlyTemporaryFailures",
 	},
 	{
+		rule: "A timeout does not hide why a batch failed.",
+		file: "core/batch.go",
+		from: "b.lastFailure == nil || !wrapsContextError(err)",
+		to:   "true",
+		test: "core/TestTimeoutDoesNotHideARefusedConnection",
+	},
+	{
 		rule: "A permission error names the command that was denied.",
 		file: "core/errors.go",
 		from: "failedCommands(err, c.script)...",
 		to:   "[]string{}...",
 		test: "core/TestDeniedCommandIsNamed",
+	},
+	{
+		rule: "A nested read lock reports a deadlock behind a waiting writer.",
+		file: "core/localqueue.go",
+		from: "case len(own) > 0 && r.spec.Weight == 0:",
+		to:   "case false:",
+		test: "tests/virtual/TestSecondReadLockDeadlocksBehindAWaitingWriter",
 	},
 	{
 		rule: "A full Kubernetes pod name is a valid label.",
@@ -519,6 +568,13 @@ var mutants = []mutant{
 		test: "tests/virtual/TestFixedTTLIsNeverPassedOnWithinTheProcess",
 	},
 	{
+		rule: "A lock with a fixed TTL is not repaired.",
+		file: "redlock/grant.go",
+		from: " || g.resource.HasFixedTTL()",
+		to:   "",
+		test: "redlock/TestLockWithAFixedTTLIsNotRepaired",
+	},
+	{
 		rule: "A shorter TTL applies to the lease even if Extend fails.",
 		file: "core/locklease.go",
 		from: "h.deadline = now.add(Validity(ttl))",
@@ -552,6 +608,13 @@ var mutants = []mutant{
 		from: "remaining <= max(now.until(h.deadline), 0)",
 		to:   "true",
 		test: "core/TestMinimumHoldBeyondTheDeadlineIsStoredAtOnce",
+	},
+	{
+		rule: "Extend does not cut a minimum hold time short, even one that is in flight.",
+		file: "core/locklease.go",
+		from: "max(ttl, time.Until(h.holdUntil))",
+		to:   "ttl",
+		test: "core/TestExtendRespectsAMinimumHoldThatIsInFlight",
 	},
 	{
 		rule: "A lock is not passed on within a process during its minimum hold time.",
@@ -596,6 +659,27 @@ var mutants = []mutant{
 		from: "SameOwner: holder.Owner == owner",
 		to:   `SameOwner: holder.Owner != ""`,
 		test: "owned/TestRefusedAcquireDescribesTheHolder",
+	},
+	{
+		rule: "An owned lock is stored on a slow node too.",
+		file: "owned/owned.go",
+		from: "acquired.Acquisition.AwaitSlowNodes(ctx)",
+		to:   "",
+		test: "tests/virtual/TestOwnedLockIsStoredOnASlowNode",
+	},
+	{
+		rule: "An owner is reported only if a majority has its record.",
+		file: "owned/read.go",
+		from: "case h.records >= quorum:",
+		to:   "case h.records > 0:",
+		test: "tests/virtual/TestRecordOnAMinorityIsNotReported",
+	},
+	{
+		rule: "ForceRelease clears a node that missed a release.",
+		file: "owned/owned.go",
+		from: `if h.Owner == "" {`,
+		to:   "if h.records < l.resource.Quorum() {",
+		test: "tests/virtual/TestForceReleaseClearsNodesThatMissedARelease",
 	},
 	{
 		rule: "The data of an owned lock is bounded.",
