@@ -209,8 +209,9 @@ func TestTimeoutDoesNotHideARefusedConnection(t *testing.T) {
 	fake.Run(t, func(t *testing.T) {
 		node := fake.NewNode()
 		timesOut := fake.After(300*ms, fake.Reply(context.DeadlineExceeded))
-		node.On("acquire", fake.After(400*ms, fake.Unreachable), timesOut)
+		node.On("acquire", fake.After(1100*ms, fake.Unreachable), timesOut)
 
 		want.ErrorContains(t, tryLockErr(t, newMutex(t, nil, node)), "refused")
+		want.Equal(t, "copies", node.Millis("acquire"), []int{0, 1000})
 	})
 }
