@@ -41,7 +41,14 @@ type batch struct {
 
 func (b *batcher) newBatchLocked(calls []*call) *batch {
 	b.lastSequence++
-	next := &batch{batcher: b, calls: calls, sequence: b.lastSequence, sentAt: time.Now(), isCounted: true, transmits: 1}
+	next := &batch{
+		batcher:   b,
+		calls:     calls,
+		sequence:  b.lastSequence,
+		sentAt:    time.Now(),
+		isCounted: true,
+		transmits: 1,
+	}
 
 	defaultDeadline := next.sentAt.Add(b.node.client.opts.Timeout)
 	for _, c := range calls {

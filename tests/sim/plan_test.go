@@ -109,7 +109,9 @@ func (p *plan) chooseLoad(r chooser) {
 
 	// In some runs the locks are rarely used, so that their keys expire and faults pile up in between.
 	if r.chance(0.3) {
-		phase.MaxPause, p.faultDuration, p.faultInterval = 20*time.Minute, 6*time.Hour, max(p.faultInterval, time.Minute)
+		phase.MaxPause = 20 * time.Minute
+		p.faultDuration = 6 * time.Hour
+		p.faultInterval = max(p.faultInterval, time.Minute)
 	}
 }
 
