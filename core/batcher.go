@@ -32,10 +32,18 @@ type batcher struct {
 }
 
 func newBatcher(n *node, pipelined bool) *batcher {
-	if !pipelined {
-		return &batcher{node: n, maxBatchSize: 1, maxInFlight: tuning.MaxSingleCallsInFlight}
+	b := &batcher{node: n, pipelined: pipelined}
+	switch {
+	case !pipelined:
+		b.maxBatchSize, b.maxInFlight = 1, tuning.MaxSingleCallsInFlight
+	case n.client.opts.MinReplicas > 0:
+		// While a replica is stalled, each batch keeps one of the application's connections until WAIT
+		// times out. So the same number of calls goes into a single batch, as in a group commit.
+		b.maxBatchSize, b.maxInFlight = tuning.MaxBatchSize*tuning.MaxBatchesInFlight, 1
+	default:
+		b.maxBatchSize, b.maxInFlight = tuning.MaxBatchSize, tuning.MaxBatchesInFlight
 	}
-	return &batcher{node: n, pipelined: true, maxBatchSize: tuning.MaxBatchSize, maxInFlight: tuning.MaxBatchesInFlight}
+	return b
 }
 
 func (b *batcher) add(c *call) {

@@ -141,7 +141,8 @@ func TestMissingReplicasFailOnlyTheCallsThatNeedThem(t *testing.T) {
 		client := fake.NewClient(t, &core.Options{MinReplicas: 1}, node)
 		m := redlock.NewMutex(client, "m")
 		lease := fake.Lock(t, m)
-		occupyAllSlots(t, client, node, fake.After(10*ms, grant))
+		node.On("acquire", fake.After(10*ms, grant))
+		fake.Go(t.Context(), redlock.NewMutex(client, "slow").TryLock) // the next calls queue behind it
 
 		node.SetReplicas(0)
 		acquire := fake.Go(t.Context(), redlock.NewMutex(client, "other").TryLock)
@@ -152,6 +153,21 @@ func TestMissingReplicasFailOnlyTheCallsThatNeedThem(t *testing.T) {
 		want.NoError(t, release.Err())
 		want.ErrorContains(t, acquire.Err(), "NOREPLICAS")
 		want.Equal(t, "batch size", node.Last("acquire").BatchSize, 3)
+	})
+}
+
+func TestOnlyOneBatchWaitsForReplicasAtATime(t *testing.T) {
+	fake.Run(t, func(t *testing.T) {
+		node := fake.NewNode()
+		node.SetReplicas(1)
+		node.On("acquire", fake.After(10*ms, grant))
+		calls := tryLockMany(t, fake.NewClient(t, &core.Options{MinReplicas: 1}, node), "m", 201)
+		want.Equal(t, "calls in flight", node.Count("acquire"), 1)
+
+		for _, call := range calls {
+			call.Lease(t)
+		}
+		want.Equal(t, "size of the second batch", node.Last("acquire").BatchSize, 200)
 	})
 }
 

@@ -4,10 +4,15 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
+	"github.com/redis/go-redis/v9"
+
 	"github.com/redlatch/redlatch"
+	"github.com/redlatch/redlatch/adapters/goredis"
 	"github.com/redlatch/redlatch/conformance/redistest"
 )
 
@@ -54,6 +59,53 @@ func TestUnacknowledgedWritesDoNotCount(t *testing.T) {
 			t.Errorf("the lease ended with %q, want ErrLost because of NOREPLICAS", cause)
 		}
 	})
+}
+
+// Each WAIT keeps a pooled connection until it times out.
+func TestStalledReplicaLeavesConnectionsForTheApplication(t *testing.T) {
+	t.Parallel()
+	const numCallers = 50
+	servers := startServers(t, 2, nil)
+	primary, replica := servers[0], servers[1]
+	replica.follow(t, primary)
+
+	pool := redis.NewClient(&redis.Options{Addr: primary.Addr()})
+	t.Cleanup(func() { pool.Close() })
+	p := newProvider(t, withMinReplicas(1), goredis.New(pool))
+	var leases []*redlatch.Lease
+	for i := range 10 {
+		leases = append(leases, mustLock(t, redlatch.WaitForReady(p.Mutex(fmt.Sprint("held/", i)))))
+	}
+	awaitExtension(t, leases...) // with the release, this makes the server cache every script
+	mustRelease(t, leases[0])
+	breakReplication(t, replica)
+
+	var refused atomic.Int32
+	ctx, cancel := context.WithCancel(t.Context())
+	var callers sync.WaitGroup
+	defer callers.Wait()
+	defer cancel()
+	for i := range numCallers {
+		callers.Go(func() {
+			for ctx.Err() == nil {
+				if err := tryLockAndRelease(ctx, p.Mutex(fmt.Sprint(i))); mentions(err, "NOREPLICAS") {
+					refused.Add(1)
+				}
+			}
+		})
+	}
+
+	mostBlocked := 0
+	eventually(t, "the callers have been refused twice each", func() bool {
+		mostBlocked = max(mostBlocked, primary.infoInt("blocked_clients"))
+		return refused.Load() >= 2*numCallers
+	})
+
+	// One batch of grants and one of extensions. On a busy machine, each may be retransmitted.
+	t.Logf("WAIT blocked up to %d connections", mostBlocked)
+	if mostBlocked == 0 || mostBlocked > 4 {
+		t.Error("want 1 to 4")
+	}
 }
 
 // WAIT has no key, so a cluster client has to be told which server to send it to.
