@@ -10,8 +10,9 @@ type Algorithm interface {
 	// [NodeError] of each node that kept it from succeeding.
 	TryAcquire(ctx context.Context, r *Resource) (Acquired, error)
 
-	// NewWaiter returns a waiter for the lock. It does not contact the nodes.
-	NewWaiter(r *Resource) Waiter
+	// NewWaiter returns a waiter for the lock. It does not contact the nodes. If ticket is not 0, it
+	// comes from an earlier waiter for the same lock, whose position the new one takes over.
+	NewWaiter(r *Resource, ticket int64) Waiter
 }
 
 // A Waiter waits for a lock in the nodes' queues. Its methods are called one at a time: Attempt, and then
@@ -23,6 +24,9 @@ type Waiter interface {
 
 	// Position returns the waiter's position in the queues after an attempt, or 0 if it has none.
 	Position() int
+
+	// Ticket returns the ticket with which the nodes have queued the latest attempt, or 0 if they have not.
+	Ticket() int64
 
 	// Await blocks until another attempt may succeed or ctx ends, and reports whether a node woke it.
 	Await(ctx context.Context) (notified bool)

@@ -24,19 +24,17 @@ func newCohort(q *localQueue) *cohort {
 	return c
 }
 
-// takeCaller removes the next caller from the queue. It returns nil if there is none, or if the cohort
-// has ended.
-func (c *cohort) takeCaller() *caller {
+// takeCaller removes the first caller with the given timing from the queue. It returns nil if there is none,
+// or if the cohort has ended.
+func (c *cohort) takeCaller(t *timing) *caller {
 	q := c.queue
 	q.resource.client.mu.Lock()
 	defer q.resource.client.mu.Unlock()
 
-	next := q.frontLocked()
-	if q.cohort != c || next == nil {
+	if q.cohort != c {
 		return nil
 	}
-	q.removeLocked(next)
-	return next
+	return q.takeLocked(t)
 }
 
 // end makes the remaining callers ask the nodes again. c may be nil.
@@ -66,7 +64,7 @@ func (h *heldLock) passOnLocked(now Instant) bool {
 		return false
 	}
 
-	next := h.cohort.takeCaller()
+	next := h.cohort.takeCaller(h.resource.timing)
 	if next == nil {
 		return false
 	}

@@ -12,39 +12,64 @@ import (
 	"github.com/redlatch/redlatch/observe"
 )
 
-// A delegate drives one [Waiter] on behalf of the callers in a localQueue. It does not depend on any caller's
-// context: the queue cancels it when there are more delegates than callers.
+// A delegate drives one [Waiter] on behalf of a group of callers in a localQueue. It does not depend on any
+// caller's context: the queue cancels it when the group has more delegates than callers.
 type delegate struct {
 	queue   *localQueue
+	group   *callerGroup
 	waiter  Waiter
 	ctx     context.Context // canceled, with Client.mu held, when the delegate is no longer needed
 	cancel  context.CancelFunc
 	running sync.WaitGroup
+
+	ticket int64 // with which the nodes have queued the latest attempt, or 0; guarded by Client.mu
 }
 
-func (q *localQueue) startDelegateLocked() {
-	d := &delegate{queue: q}
+func (q *localQueue) startDelegateLocked(group *callerGroup, ticket int64) {
+	d := &delegate{queue: q, group: group}
 	d.ctx, d.cancel = context.WithCancel(context.Background())
 	q.delegates = append(q.delegates, d)
+	group.delegates++
 
 	d.running.Add(1)
 	q.resource.client.userWork.add()
-	go d.run()
+	go d.run(ticket)
 }
 
-// run makes attempts until one succeeds or the delegate is canceled.
-func (d *delegate) run() {
-	r := d.queue.resource
+func (q *localQueue) removeDelegateLocked(d *delegate) {
+	q.delegates = slices.DeleteFunc(q.delegates, func(other *delegate) bool { return other == d })
+	d.group.delegates--
+}
+
+// run makes attempts until one succeeds, or the delegate is canceled or stuck.
+func (d *delegate) run(ticket int64) {
+	r := d.group.resource
 	defer r.client.userWork.done()
 	defer d.running.Done()
-
-	for d.ctx.Err() == nil {
-		d.waiter = r.spec.Algorithm.NewWaiter(r)
-		if d.tryUntilStuck() {
-			return
-		}
-		d.waiter.Leave()
+	if d.ctx.Err() != nil {
+		return
 	}
+
+	d.waiter = r.spec.Algorithm.NewWaiter(r, ticket)
+	if !d.tryUntilStuck() {
+		d.waiter.Leave()
+		d.giveWay()
+	}
+}
+
+// giveWay replaces a delegate that is stuck. Its callers start again from the back, because their TTL may be the
+// cause.
+func (d *delegate) giveWay() {
+	q := d.queue
+	q.resource.client.mu.Lock()
+	defer q.resource.client.mu.Unlock()
+	if d.ctx.Err() != nil {
+		return
+	}
+
+	q.removeDelegateLocked(d)
+	q.moveToBackLocked(d.group)
+	q.rebalanceLocked()
 }
 
 // tryUntilStuck makes attempts with d.waiter, and returns true once a caller has got the lock. It returns false if
@@ -62,7 +87,7 @@ func (d *delegate) tryUntilStuck() bool {
 		if errors.Is(err, ErrNotAcquired) {
 			lastRefusal = time.Now()
 		}
-		isStuck := time.Since(lastRefusal) > d.queue.resource.timing.ttl
+		isStuck := time.Since(lastRefusal) > d.group.resource.timing.ttl
 
 		d.blocked(err)
 		if !d.await() || isStuck {
@@ -82,15 +107,15 @@ func (d *delegate) await() bool {
 	return d.ctx.Err() == nil
 }
 
-// deliver gives the acquired lock to the caller at the front of the queue. It returns false if the delegate has
-// been canceled.
+// deliver gives the acquired lock to the first caller of the group. It returns false if the delegate has been
+// canceled.
 func (d *delegate) deliver(acquired Acquired) bool {
 	c, cohort := d.takeCaller(acquired)
 	if c == nil {
 		return false
 	}
 
-	lease, err := d.queue.resource.hold(acquired, c, cohort)
+	lease, err := d.group.resource.hold(acquired, c, cohort)
 	c.ready <- outcome{lease, err}
 	return true
 }
@@ -98,12 +123,12 @@ func (d *delegate) deliver(acquired Acquired) bool {
 // tokens returns how many fencing tokens the next attempt should ask for. It is more than one if the lock
 // can then be passed between the callers that are waiting.
 func (d *delegate) tokens() int {
-	q, r := d.queue, d.queue.resource
+	q, r := d.queue, d.group.resource
 	canShare := r.spec.Fenced && r.maxHolders() == 1 && !r.timing.isFixed() && !q.key.solo
 
 	r.client.mu.Lock()
 	defer r.client.mu.Unlock()
-	if canShare && q.callers.Len() > 1 {
+	if canShare && d.group.callers > 1 {
 		return tuning.MaxCohortSize
 	}
 	return r.Tokens()
@@ -119,9 +144,8 @@ func (d *delegate) takeCaller(acquired Acquired) (*caller, *cohort) {
 		return nil, nil
 	}
 
-	q.delegates = slices.DeleteFunc(q.delegates, func(other *delegate) bool { return other == d })
-	c := q.frontLocked()
-	q.removeLocked(c)
+	q.removeDelegateLocked(d)
+	c := q.takeLocked(d.group.resource.timing)
 
 	if q.resource.maxHolders() == 1 {
 		q.markContendedLocked() // the remaining callers now wait for c
@@ -148,17 +172,20 @@ func (d *delegate) blocked(reason error) {
 	}
 
 	if errors.Is(reason, ErrNotAcquired) {
+		d.ticket = d.waiter.Ticket()
 		q.markContendedLocked()
 		d.reportPositionLocked()
 		return
 	}
 
-	q.reason = reason
+	d.ticket, q.reason = 0, reason
 	switch {
 	case isUnrecoverable(reason) && !failure.Any(reason, (*NodeError).Temporary):
 		q.failCallersLocked(reason, func(*caller) bool { return true })
 	case failure.Any(reason, func(e *NodeError) bool { return failure.SlotMigrating(e.Err) }):
 		// The cluster is healthy, and will serve the lock again shortly.
+	case errors.Is(reason, errSlowGrant): // the nodes may be fast enough for other TTLs
+		q.failCallersLocked(reason, func(c *caller) bool { return !c.contended && c.group == d.group })
 	default:
 		q.failCallersLocked(reason, func(c *caller) bool { return !c.contended })
 	}
@@ -175,8 +202,7 @@ func (d *delegate) reportPositionLocked() {
 
 // emitLocked emits an event on behalf of the caller at the front of the queue.
 func (d *delegate) emitLocked(e observe.Event) {
-	r := d.queue.resource
 	if c := d.queue.frontLocked(); c != nil && !c.waitingSince.IsZero() {
-		r.client.events.Emit(r.event(c.ctx, e))
+		c.resource.client.events.Emit(c.resource.event(c.ctx, e))
 	}
 }

@@ -3,7 +3,6 @@ package core
 import (
 	"container/list"
 	"errors"
-	"slices"
 	"time"
 
 	"github.com/redlatch/redlatch/internal/solo"
@@ -15,27 +14,35 @@ import (
 // cost the servers no more than one.
 //
 // The waiting is done by delegates, which belong to the queue rather than to a caller, as dials do in
-// net/http: whichever caller is at the front when one succeeds gets the lease. A caller that gives up
-// therefore costs the process neither its position on the servers nor a round trip.
+// net/http: when one succeeds, the first caller that asked for the same LockOptions gets the lease. A
+// caller that gives up therefore does not cost the process its position on the servers.
 //
 // Client.mu guards all fields.
 type localQueue struct {
 	key      queueKey
-	resource *Resource
+	resource *Resource // of the first caller; the others differ from it only in their timing
 
-	callers   list.List   // of *caller, in arrival order
+	callers   list.List // of *caller, in arrival order
+	groups    map[timing]*callerGroup
 	delegates []*delegate // oldest first
 	cohort    *cohort     // while set, callers get the lock from its holder, and there are no delegates
 	reason    error       // why the callers are waiting; nil if the nodes have yet to say
 }
 
-// A queueKey has everything that must be equal for any lease to suit any of a queue's callers.
+// A queueKey identifies one way of holding one lock.
 type queueKey struct {
-	holdersKey                string
-	kind                      *Kind
-	mode                      string
-	ttl, cadence, minValidity time.Duration
-	solo                      bool
+	holdersKey string
+	kind       *Kind
+	mode       string
+	solo       bool
+}
+
+// A callerGroup is those callers of a localQueue that have the same timing, so that a lock which was acquired
+// for one of them suits them all. Most queues have a single group.
+type callerGroup struct {
+	resource  *Resource
+	callers   int
+	delegates int // at most as many as callers, once the queue has been rebalanced
 }
 
 // queuedCaller is the state of a caller in a localQueue. Client.mu guards it until the caller has been
@@ -43,6 +50,7 @@ type queueKey struct {
 type queuedCaller struct {
 	element *list.Element // nil once the caller has been removed; then ready receives its outcome
 	ready   chan outcome
+	group   *callerGroup
 
 	contended    bool      // the call has had to wait for another holder or waiter
 	waitingSince time.Time // when the Waiting event was emitted; zero if it was not
@@ -88,8 +96,7 @@ func (r *Resource) readAgain(c *caller, first *Lease) (*Lease, error) {
 
 // enqueue adds c to the lock's queue, which it creates if necessary.
 func (r *Resource) enqueue(c *caller) (*localQueue, error) {
-	t := r.timing
-	key := queueKey{r.keys[0], r.spec.Kind, r.spec.Mode, t.ttl, t.cadence, t.minValidity, solo.Requested(c.ctx)}
+	key := queueKey{r.keys[0], r.spec.Kind, r.spec.Mode, solo.Requested(c.ctx)}
 	c.ready = make(chan outcome, 1)
 
 	client := r.client
@@ -101,10 +108,10 @@ func (r *Resource) enqueue(c *caller) (*localQueue, error) {
 
 	q := client.queues[key]
 	if q == nil {
-		q = &localQueue{key: key, resource: r}
+		q = &localQueue{key: key, resource: r, groups: map[timing]*callerGroup{}}
 		client.queues[key] = q
 	}
-	c.element = q.callers.PushBack(c)
+	q.addLocked(c)
 	if q.reason == ErrNotAcquired { // it is stored unwrapped
 		q.markContendedLocked()
 	}
@@ -134,9 +141,58 @@ func (q *localQueue) leave(c *caller) (*Lease, error) {
 	return nil, q.resource.interrupted(c.ctx, c.start, reason)
 }
 
+func (q *localQueue) addLocked(c *caller) {
+	c.element = q.callers.PushBack(c)
+
+	c.group = q.groups[*c.resource.timing]
+	if c.group == nil {
+		c.group = &callerGroup{resource: c.resource}
+		q.groups[*c.resource.timing] = c.group
+	}
+	c.group.callers++
+}
+
 func (q *localQueue) removeLocked(c *caller) {
 	q.callers.Remove(c.element)
 	c.element = nil
+
+	c.group.callers--
+	if c.group.callers == 0 {
+		delete(q.groups, *c.resource.timing)
+	}
+}
+
+// takeLocked removes and returns the first caller with the given timing, or nil if there is none.
+func (q *localQueue) takeLocked(t *timing) *caller {
+	group := q.groups[*t]
+	if group == nil {
+		return nil
+	}
+	c := q.findLocked(func(c *caller) bool { return c.group == group })
+	q.removeLocked(c)
+	return c
+}
+
+// findLocked returns the first caller that matches, or nil.
+func (q *localQueue) findLocked(matches func(*caller) bool) *caller {
+	for e := q.callers.Front(); e != nil; e = e.Next() {
+		if c := e.Value.(*caller); matches(c) {
+			return c
+		}
+	}
+	return nil
+}
+
+// moveToBackLocked puts the callers of group behind all the others.
+func (q *localQueue) moveToBackLocked(group *callerGroup) {
+	for e, moved := q.callers.Front(), 0; moved < group.callers; {
+		c := e.Value.(*caller)
+		e = e.Next()
+		if c.group == group {
+			q.callers.MoveToBack(c.element)
+			moved++
+		}
+	}
 }
 
 // frontLocked returns the caller that has waited longest, or nil.
@@ -147,23 +203,29 @@ func (q *localQueue) frontLocked() *caller {
 	return nil
 }
 
-// rebalanceLocked starts or cancels delegates until their number matches the demand, and returns the ones
-// it canceled. It removes the queue from the client when it is no longer needed.
+// rebalanceLocked cancels the delegates that no caller needs, starts those that the first callers lack, and
+// returns the ones it canceled. It removes the queue from the client when it is no longer needed.
 func (q *localQueue) rebalanceLocked() (canceled []*delegate) {
+	for i := len(q.delegates) - 1; i >= 0; i-- { // the newest have the worst positions
+		if d := q.delegates[i]; d.group.delegates > d.group.callers {
+			d.cancel()
+			q.removeDelegateLocked(d)
+			canceled = append(canceled, d)
+		}
+	}
+
 	demand := min(q.callers.Len(), q.resource.maxHolders(), tuning.MaxWaitersPerLock)
 	if q.cohort != nil {
 		demand = 0
 	}
-
-	if len(q.delegates) > demand {
-		canceled = slices.Clone(q.delegates[demand:])
-		q.delegates = q.delegates[:demand]
-	}
-	for _, d := range canceled {
-		d.cancel()
-	}
-	for len(q.delegates) < demand {
-		q.startDelegateLocked()
+	for i := 0; len(q.delegates) < demand; i++ {
+		// An ID asks for one TTL only. So if the next caller wants another, a new delegate takes over the position.
+		var ticket int64
+		if i < len(canceled) {
+			ticket = canceled[i].ticket
+		}
+		next := q.findLocked(func(c *caller) bool { return c.group.delegates < c.group.callers })
+		q.startDelegateLocked(next.group, ticket)
 	}
 
 	if client := q.resource.client; q.callers.Len() == 0 && q.cohort == nil && client.queues[q.key] == q {
@@ -188,7 +250,7 @@ func (q *localQueue) markContendedLocked() {
 	for e := q.callers.Back(); e != nil && !e.Value.(*caller).contended; e = e.Prev() {
 		c := e.Value.(*caller)
 		c.contended = true
-		if events != nil && events.Emit(q.resource.event(c.ctx, observe.Event{Kind: observe.Waiting})) {
+		if events != nil && events.Emit(c.resource.event(c.ctx, observe.Event{Kind: observe.Waiting})) {
 			c.waitingSince = time.Now()
 		}
 	}

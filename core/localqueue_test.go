@@ -60,7 +60,7 @@ func TestProcessQueuesOnlyAsManyWaitersAsFitIntoTheLock(t *testing.T) {
 	}
 }
 
-func TestCallersWithDifferentNeedsQueueSeparately(t *testing.T) {
+func TestDifferentWaysOfHoldingALockQueueSeparately(t *testing.T) {
 	fake.Run(t, func(t *testing.T) {
 		node := fake.NewNode()
 		node.On("acquire", fake.Queue(1))
@@ -68,21 +68,38 @@ func TestCallersWithDifferentNeedsQueueSeparately(t *testing.T) {
 		m, rw := redlock.NewMutex(client, "m"), redlock.NewRWMutex(client, "m")
 
 		locks := []core.Locker{m, redlock.NewMutex(client, "other"), rw, rw.RLocker()}
-		for _, opts := range []core.LockOptions{
-			{MinValidity: time.Second},
-			{ExtensionCadence: time.Second},
-			{Expiry: time.Minute, ExtensionCadence: 10 * time.Second, MinValidity: 15 * time.Second},
-		} {
-			derived, err := m.With(opts)
-			want.NoError(t, err)
-			locks = append(locks, derived)
-		}
 		for _, l := range locks {
 			fake.Go(t.Context(), l.Lock)
 		}
 		fake.Go(solo.Request(t.Context()), m.Lock)
 		want.Equal(t, "waiters", waitersOn(node), len(locks)+1)
 	})
+}
+
+func TestLockIsNotPassedToACallerWithOtherOptions(t *testing.T) {
+	for _, opts := range []core.LockOptions{
+		{MinValidity: time.Second},
+		{ExtensionCadence: time.Second},
+		{Expiry: time.Minute, ExtensionCadence: 10 * time.Second, MinValidity: 15 * time.Second},
+	} {
+		fake.Run(t, func(t *testing.T) {
+			node := fake.NewNode()
+			node.On("acquire", fake.Queue(1))
+			m := newMutex(t, nil, node)
+			derived, err := m.With(opts)
+			want.NoError(t, err)
+
+			first := fake.Go(t.Context(), m.Lock)
+			different := fake.Go(t.Context(), derived.Lock)
+			same := fake.Go(t.Context(), m.Lock)
+
+			node.On("acquire", fake.Grant(1000), fake.Grant(2000))
+			want.NoError(t, first.Lease(t).Release(t.Context()))
+			want.NoError(t, same.Lease(t).Release(t.Context()))
+			want.Equal(t, "token of the caller with other options", different.Lease(t).Token(), 2000)
+			want.Equal(t, "waiters", waitersOn(node), 2)
+		})
+	}
 }
 
 func TestNextCallerInheritsTheAttemptOfOneThatGivesUp(t *testing.T) {
@@ -208,8 +225,8 @@ type pausingAlgorithm struct{ core.Algorithm }
 
 type pausingWaiter struct{ core.Waiter }
 
-func (a pausingAlgorithm) NewWaiter(r *core.Resource) core.Waiter {
-	return pausingWaiter{a.Algorithm.NewWaiter(r)}
+func (a pausingAlgorithm) NewWaiter(r *core.Resource, ticket int64) core.Waiter {
+	return pausingWaiter{a.Algorithm.NewWaiter(r, ticket)}
 }
 
 func (w pausingWaiter) Attempt(ctx context.Context, tokens int) (core.Acquired, error) {

@@ -154,6 +154,8 @@ func (r *Resource) GraceOver(hasReplied func(node int) bool) <-chan time.Time {
 	return time.After(longest)
 }
 
+var errSlowGrant = fmt.Errorf("%w in time", ErrTimeout)
+
 // CheckValidity returns an error if a grant, which the given node was asked for at sentAt, has less
 // than the lock's minimum validity left.
 func (r *Resource) CheckValidity(node int, sentAt Instant) *NodeError {
@@ -162,8 +164,8 @@ func (r *Resource) CheckValidity(node int, sentAt Instant) *NodeError {
 		return nil
 	}
 	return r.nodes[node].wrap(fmt.Errorf(
-		"%w in time: the lock was granted with %v of its %v left, less than MinValidity (%v)",
-		ErrTimeout, max(left, 0).Round(time.Millisecond), r.timing.ttl, r.timing.minValidity))
+		"%w: the lock was granted with %v of its %v left, less than MinValidity (%v)",
+		errSlowGrant, max(left, 0).Round(time.Millisecond), r.timing.ttl, r.timing.minValidity))
 }
 
 // Wrap returns err with the lock's type and name in front.

@@ -14,15 +14,15 @@ import (
 type waiter struct {
 	resource    *core.Resource
 	acquisition *core.Acquisition
-	ticket      int64 // 0 until a node has queued the waiter
+	ticket      int64 // 0 until the waiter has a position
 	minority    minorityTimer
 
 	votes     *tally        // of the latest attempt
 	roundTrip time.Duration // how long that attempt took
 }
 
-func (algorithm) NewWaiter(r *core.Resource) core.Waiter {
-	return &waiter{resource: r, acquisition: r.NewAcquisition()}
+func (algorithm) NewWaiter(r *core.Resource, ticket int64) core.Waiter {
+	return &waiter{resource: r, acquisition: r.NewAcquisition(), ticket: ticket}
 }
 
 func (w *waiter) Attempt(ctx context.Context, tokens int) (acquired core.Acquired, err error) {
@@ -82,6 +82,11 @@ func (w *waiter) Position() (worst int) {
 		worst = max(worst, reply.Position)
 	}
 	return worst
+}
+
+func (w *waiter) Ticket() int64 {
+	ticket, _ := highestTicket(w.votes)
+	return ticket
 }
 
 func (w *waiter) Leave() { w.acquisition.Release(core.ReleaseRequest{}) }

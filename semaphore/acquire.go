@@ -26,12 +26,12 @@ func (algorithm) TryAcquire(ctx context.Context, r *core.Resource) (core.Acquire
 type waiter struct {
 	resource    *core.Resource
 	acquisition *core.Acquisition
-	ticket      int64      // 0 until the node has queued the waiter
+	ticket      int64      // 0 until the waiter has a position
 	reply       core.Reply // to the latest attempt
 }
 
-func (algorithm) NewWaiter(r *core.Resource) core.Waiter {
-	return &waiter{resource: r, acquisition: r.NewAcquisition()}
+func (algorithm) NewWaiter(r *core.Resource, ticket int64) core.Waiter {
+	return &waiter{resource: r, acquisition: r.NewAcquisition(), ticket: ticket}
 }
 
 func (w *waiter) Attempt(ctx context.Context, tokens int) (acquired core.Acquired, err error) {
@@ -53,6 +53,8 @@ func (w *waiter) Await(ctx context.Context) (notified bool) {
 }
 
 func (w *waiter) Position() int { return w.reply.Position }
+
+func (w *waiter) Ticket() int64 { return w.reply.Ticket }
 
 func (w *waiter) Leave() { w.acquisition.Release(core.ReleaseRequest{}) }
 

@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -18,6 +19,7 @@ import (
 	"github.com/redlatch/redlatch/conformance/redistest"
 	"github.com/redlatch/redlatch/internal/proxy"
 	"github.com/redlatch/redlatch/internal/tuning"
+	"github.com/redlatch/redlatch/observe"
 )
 
 // forEachImage runs test as a parallel subtest on each version of the server that is available.
@@ -319,6 +321,46 @@ func TestWaitersWithDifferentTTLsShareConnections(t *testing.T) {
 				t.Logf("%d connections, of which %d subscribed", connections, subscriptions)
 				if connections > maxConnections || subscriptions != 1 {
 					t.Errorf("want at most %d connections, and one subscription", maxConnections)
+				}
+			})
+		}
+	})
+}
+
+func TestWaitersWithDifferentTTLsShareConnectionsOnOneName(t *testing.T) {
+	t.Parallel()
+	const numWaiters = 200
+	forEachClient(t, func(t *testing.T, c client) {
+		s := startServer(t)
+		for _, numTTLs := range []int{1, numWaiters} {
+			t.Run(fmt.Sprint(numTTLs, " TTLs"), func(t *testing.T) {
+				var waiting atomic.Int32
+				opts := &redlatch.Options{Observer: func(e observe.Event) {
+					if e.Kind == observe.Waiting {
+						waiting.Add(1)
+					}
+				}}
+				e := endpointsWith(t, []*server{s}, allRights)[0]
+				p := c.connect(t, opts, e)
+
+				s.do(t, "SET", e.username, "another holder")
+				for i := range numWaiters {
+					mutex, err := p.Mutex(e.username).With(redlatch.LockOptions{TTL: time.Minute * time.Duration(1+i%numTTLs)})
+					if err != nil {
+						t.Fatal(err)
+					}
+					startWaiter(t, mutex)
+				}
+				eventually(t, "all callers are waiting and subscribed", func() bool {
+					_, subscriptions := countConnections(t, s, e.username)
+					return waiting.Load() == numWaiters && subscriptions > 0
+				})
+
+				connections, _ := countConnections(t, s, e.username)
+				entries := s.control.ZCard(t.Context(), "{"+e.username+"}:queue").Val()
+				t.Logf("%d connections and %d queue entries", connections, entries)
+				if entries != 1 {
+					t.Error("want one queue entry, so that only one call is in flight at a time")
 				}
 			})
 		}

@@ -61,6 +61,94 @@ func TestWaitersWithDifferentTTLsShareOneSubscriptionAndTheBatches(t *testing.T)
 	})
 }
 
+// timeUntilFree returns the lock's TTL on the node that keeps it longest. A minority may not have the lock.
+func (w *world) timeUntilFree(k kind) (longest time.Duration) {
+	for _, n := range w.nodes {
+		longest = max(longest, n.ttl(k.holdersKey))
+	}
+	return longest
+}
+
+func TestWaitersWithDifferentTTLsShareOneQueueEntry(t *testing.T) {
+	ttlOf := func(i int) time.Duration {
+		return time.Minute + time.Duration(i%7)*time.Hour + time.Duration(i)*time.Second
+	}
+	runKinds(t, []kind{mutex, permit}, func(w *world, k kind) {
+		lease, p := w.lock(k.lock(w.newProcess())), w.newProcessWith(rarelyPolls)
+		queue := make([]*waiter, 50)
+		for i := range queue {
+			queue[i] = w.wait(w.withTTL(k.lock(p), ttlOf(i)))
+		}
+		wantEqual(w, "queue entries", len(w.nodes[0].queue(k)), 1)
+
+		for i, next := range queue {
+			w.release(lease)
+			lease = next.granted(5 * promptly)
+			wantBetween(w, "the TTL", w.timeUntilFree(k), ttlOf(i)-5*promptly, ttlOf(i))
+		}
+		w.release(lease)
+	}, 1, 3)
+}
+
+func TestReadersWithDifferentTTLsAreAdmittedTogether(t *testing.T) {
+	runOn1And3(t, func(w *world) {
+		lease, p := w.lock(w.newProcess().writer()), w.newProcess()
+		readers := make([]*waiter, 20)
+		for i := range readers {
+			readers[i] = w.wait(w.withTTL(p.reader(), time.Minute+time.Duration(i)*time.Second))
+		}
+		wantEqual(w, "queue entries", len(w.nodes[0].queue(reader)), len(readers))
+
+		w.release(lease)
+		time.Sleep(promptly)
+		for _, r := range readers {
+			defer w.release(r.granted(ms))
+		}
+	})
+}
+
+func TestProcessKeepsItsPositionForACallerWithAnotherTTL(t *testing.T) {
+	runKinds(t, []kind{mutex, permit}, func(w *world, k kind) {
+		lease, p := w.lock(k.lock(w.newProcess())), w.newProcessWith(rarelyPolls)
+		impatient, patient := w.wait(w.withTTL(k.lock(p), time.Hour)), w.wait(w.withTTL(k.lock(p), time.Minute))
+		later := w.wait(k.lock(w.newProcessWith(rarelyPolls)))
+
+		impatient.cancel()
+		time.Sleep(2 * promptly)
+		w.release(lease)
+		lease = patient.granted(promptly)
+		wantBetween(w, "the TTL", w.timeUntilFree(k), time.Minute-5*promptly, time.Minute)
+
+		w.release(lease)
+		w.release(later.granted(promptly))
+	}, 1, 3)
+}
+
+// The node is so far away that every grant with the short TTL arrives with less than MinValidity left.
+func TestTTLThatIsTooShortAffectsNoOtherCaller(t *testing.T) {
+	const roundTrip, tooShort = 200 * ms, 300 * ms
+
+	runNamed(t, "free lock", 1, func(w *world) {
+		p := w.newProcess()
+		p.setRoundTrip(roundTrip)
+		short, long := w.wait(w.withTTL(p.mutex(), tooShort)), w.wait(p.mutex())
+
+		w.wantMessage(short.result(time.Second), "less than MinValidity")
+		w.release(long.granted(2 * time.Second))
+	})
+	runNamed(t, "busy lock", 1, func(w *world) {
+		lease, p := w.lock(w.newProcess().mutex()), w.newProcess()
+		p.setRoundTrip(roundTrip)
+		short, long := w.wait(w.withTTL(p.mutex(), tooShort)), w.wait(p.mutex())
+		defer short.cancel()
+		time.Sleep(time.Second)
+
+		w.release(lease)
+		w.release(long.granted(5 * time.Second))
+		w.wantWaiting(short)
+	})
+}
+
 func TestFixedTTLEndsTheLeaseJustBeforeTheLock(t *testing.T) {
 	const ttl = 2 * time.Second
 	runAllKinds(t, func(w *world, k kind) {

@@ -88,7 +88,7 @@ func (w *worker) newLock(p *provider, kind lockKind, index int) lock {
 	return l
 }
 
-// randomOptions mostly returns the defaults, because only callers with equal options share a queue in a process.
+// randomOptions mostly returns the defaults, because a lock is passed on only between callers with equal options.
 func (w *worker) randomOptions() redlatch.LockOptions {
 	expiry := w.config.Options.Expiry
 	switch {
