@@ -35,7 +35,9 @@ func (w *waiter) Attempt(ctx context.Context, tokens int) (acquired core.Acquire
 
 func (w *waiter) Await(ctx context.Context) (notified bool) {
 	// The queues agree on the order only if a waiter has the same ticket in all of them. It takes the
-	// highest that it was offered, which puts it behind every waiter that came before it.
+	// highest that it was offered, which puts it behind every waiter in the queues of the nodes that replied.
+	// That misses a waiter that holds some of those nodes and is queued only on slower ones. Waiting for their
+	// offers would make every hand-over as slow as the slowest node.
 	if w.ticket == 0 {
 		var unanimous bool
 		if w.ticket, unanimous = highestTicket(w.votes); !unanimous {

@@ -93,6 +93,18 @@ func (p *plan) maxWait() time.Duration {
 	return time.Duration(turns)*(p.calmPhase().MaxHold+p.maxHandOver()) + 2*p.maxSplitVote()
 }
 
+// cutOffClientNeedsSlowNode reports whether the client that cannot reach one node has no majority without the slow one.
+//
+// There is then no bound on how often that client is overtaken. While it holds the fast nodes and waits for the slow
+// one, its ticket is in none of the queues that reply first, so later callers get lower tickets. maxWait still applies.
+func (p *plan) cutOffClientNeedsSlowNode() bool {
+	if p.unreachableNode == noNode || p.slowNode == noNode || p.slowNode == p.unreachableNode {
+		return false
+	}
+	fastNodes, quorum := p.cluster.Nodes-2, p.cluster.Nodes/2+1
+	return fastNodes < quorum
+}
+
 // maxOvertakes bounds how many calls that started over a second later get the lock first.
 //
 // The nodes serve their queues in order. But a process has only one entry for all its callers of an exclusive lock,

@@ -14,6 +14,8 @@ const (
 	ms     = time.Millisecond
 	second = time.Second
 	noNode = -1
+
+	cutOffPosition = 1 // of the client that cannot reach plan.unreachableNode
 )
 
 // A plan is everything that is decided before a run starts.
@@ -35,7 +37,7 @@ type plan struct {
 	// client that is killed passes on to its replacement.
 	mixedExpiries   bool // every other client has half the Expiry
 	rotatedNodes    bool // the clients list the nodes in different orders
-	unreachableNode int  // client 1 never reaches this node
+	unreachableNode int  // the client at cutOffPosition never reaches this node
 	slowNode        int  // this node has slowLatency
 	slowLatency     time.Duration
 	cannotPipeline  int // the first so many clients have an adapter that is not a Pipeliner

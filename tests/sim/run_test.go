@@ -134,7 +134,9 @@ func (r *run) startProcess(position int) {
 	r.alive[position] = process{client, application}
 }
 
-func (p *plan) isCutOff(position int) bool { return position == 1 && p.unreachableNode != noNode }
+func (p *plan) isCutOff(position int) bool {
+	return position == cutOffPosition && p.unreachableNode != noNode
+}
 
 // calmDown lets the effects of the faults pass, and then runs a period without faults. It returns the bounds on
 // waiting in that period.
@@ -146,6 +148,10 @@ func (r *run) calmDown() checker.Rules {
 	time.Sleep(r.settlingTime())
 
 	rules := r.bounds()
+	if r.cutOffClientNeedsSlowNode() {
+		cutOff := r.alive[cutOffPosition].String()
+		rules.Fairness.AppliesTo = func(a checker.Acquisition) bool { return a.Client != cutOff }
+	}
 	rules.From = time.Now()
 	phase.NodesWork, phase.LeasesLast = true, true
 	r.load.SetPhase(phase)
