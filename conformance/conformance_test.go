@@ -14,7 +14,7 @@ import (
 
 func TestInvalidArgumentsFailTheTest(t *testing.T) {
 	addrs := []string{"127.0.0.1:1"}
-	suites := map[string]suite{
+	suites := map[string]suite{ // by the text that the failure must contain
 		"no addresses": {},
 		"not a case":   {addrs: addrs, opts: Options{Waive: map[string]string{"Scripter/Typo": "a reason"}}},
 		"no reason":    {addrs: addrs, opts: Options{Waive: map[string]string{"Scripter/NoScript": ""}}},
@@ -37,8 +37,9 @@ func TestWaivedCasesDoNotRun(t *testing.T) {
 	}, opts)
 }
 
-// This is the one sentence of the contract that core has to keep, and that no adapter can break.
-func TestPanicOfAnAdapterIsTheCallsError(t *testing.T) {
+// The documentation of core.Scripter says that a panic is treated as the call's error. That is up to core
+// rather than the adapter, so it is tested here and is not one of the suite's cases.
+func TestAdapterPanicIsReturnedAsError(t *testing.T) {
 	a := newAdapter(t, "127.0.0.1:1")
 	a.interceptCalls(func(context.Context, core.Call, evalFunc) (any, error) { panic("a bug in the client") })
 	locks, err := redlatch.New(nil, a)
@@ -62,7 +63,8 @@ func TestReadmeListsEveryCase(t *testing.T) {
 	}
 }
 
-func TestCodeInTheDocsIsCompiled(t *testing.T) {
+// Each Go block in these documents must be an excerpt from a source file, so that the compiler checks it.
+func TestDocsQuoteCompiledCode(t *testing.T) {
 	sources := map[string]string{
 		"../docs/adapters.md": "internal/example/*.go",
 		"../docs/clients.md":  "../adapters/*/example_test.go",

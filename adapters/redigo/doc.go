@@ -2,8 +2,8 @@
 //
 //	locks, err := redlatch.New(nil, redigo.New(pool))
 //
-// The locks can share a pool with the rest of the program. Set MaxIdle, or redigo opens a connection for every
-// call. The adapter applies its own read timeout, and dials subscriptions outside the pool.
+// The adapter can share a pool with the rest of the program. Set the pool's MaxIdle, or redigo opens a connection
+// for every call. The adapter applies its own read timeout, and dials subscriptions outside the pool.
 //
 // redigo does not follow redirects, so it does not work with Redis Cluster. For Sentinel, the pool's dial
 // function must look up the primary each time.
@@ -21,11 +21,13 @@
 //
 // # Connections that a gateway drops
 //
-// A NAT gateway or load balancer may drop idle connections without closing them. Extensions then try up to
-// five pooled connections per second, so a lease with the default Expiry is at risk if more than about 50 are
-// idle. Set IdleTimeout below the gateway's idle timeout. In addition:
+// A NAT gateway or load balancer may drop idle connections without closing them. A call on such a
+// connection gets no reply, so the extension of a lease is retried on another one, up to five times a second.
+// If more than about 50 are idle, a lease with the default Expiry may be lost before a retry finds one that
+// works. Set IdleTimeout below the gateway's idle timeout. In addition:
 //
-//   - If you set TestOnBorrow, dial with DialReadTimeout. Otherwise the test waits forever on a dropped
-//     connection.
-//   - If you set MaxActive, allow at least four connections. With only one, an extension cannot try another.
+//   - If you set TestOnBorrow, dial with DialReadTimeout. Otherwise TestOnBorrow waits forever on a
+//     dropped connection.
+//   - If you set MaxActive, allow at least four connections. A retry needs a free connection while the
+//     earlier attempts are still waiting.
 package redigo

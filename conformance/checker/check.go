@@ -10,19 +10,21 @@ import (
 	"time"
 )
 
-// Rules adds bounds on waiting to the safety checks. A bound that is zero is not checked.
+// Rules adds bounds on waiting to the safety checks. A field that is zero or nil adds no bound.
 type Rules struct {
 	// From and Until delimit the period to which the bounds apply. A zero From means the whole history. Calls
-	// that are still waiting count as having waited until Until; if that is zero, they are ignored.
+	// that are still waiting count as having waited until Until; if that is zero, they are ignored. Fairness
+	// applies to every call that started at or after From, regardless of Until.
 	From, Until time.Time
 
 	// MaxWait bounds the time that a call waits, whether or not it gets the lock in the end.
 	MaxWait time.Duration
 
-	// MaxIdle bounds the time for which calls are waiting although the lock has room for any one of them.
+	// MaxIdle bounds the time for which calls are waiting although the lock could be granted to
+	// whichever of them is next.
 	MaxIdle time.Duration
 
-	// Fairness bounds overtaking.
+	// Fairness bounds how many later calls may get the lock before a waiter.
 	Fairness *Fairness
 
 	// IgnoreTokens turns off the checks of fencing tokens, for tests in which servers lose their data.
@@ -31,12 +33,12 @@ type Rules struct {
 
 // Fairness bounds how often a waiter is overtaken.
 type Fairness struct {
-	// MaxOvertakes is how many later calls may get the lock before a waiter does. A reader does not overtake
-	// another reader with which it then shares the lock.
+	// MaxOvertakes is how many later calls may get the lock before a waiter does; 0 allows none. A reader
+	// does not overtake another reader with which it then shares the lock.
 	MaxOvertakes int
 
-	// Slack is how much later a call must have started to count as later. It must cover the time that a
-	// request takes to reach the queue.
+	// Slack is how long after the waiter a call may start and still get the lock first without overtaking it.
+	// It must cover the time that a request takes to reach the queue.
 	Slack time.Duration
 
 	// AppliesTo selects the waiters to which the bound applies. If it is nil, it applies to all.
@@ -62,7 +64,7 @@ type Violation struct {
 	Name         string    // of the lock
 	At           time.Time // when the rule was broken
 	Detail       string
-	Acquisitions []Acquisition // those involved, earliest first
+	Acquisitions []Acquisition // those involved
 	More         int           // how many similar violations after this one were left out
 }
 
@@ -93,7 +95,7 @@ var checks = []func([]Acquisition, *Rules) []*Violation{
 }
 
 // Check verifies the acquisitions, which may be in any order. rules may be nil. The error joins a [*Violation]
-// for each rule that was broken, but at most ten for each rule and lock.
+// for each time that a rule was broken, up to ten per rule and lock.
 func Check(acquisitions []Acquisition, rules *Rules) error {
 	rules = cmp.Or(rules, &Rules{})
 	byName := map[string][]Acquisition{}

@@ -44,7 +44,7 @@ type subject struct {
 }
 
 func (b *bench) faults(ctx context.Context) string {
-	usual := []subject{
+	usual := []subject{ // each library with the TTL that it is typically used with
 		{redlatchGoRedis, redlatchTTL},
 		{redsyncGoRedis, redsyncTTL},
 		{redislockGoRedis, redislockTTL},
@@ -70,7 +70,8 @@ func (b *bench) faultTable(ctx context.Context, subjects []subject) string {
 	for _, f := range allFaults {
 		for _, s := range subjects {
 			for i := range trialsPerFault {
-				// Spread the faults over the time between two extensions.
+				// Spread the faults evenly over half a TTL, so that they hit different points between two
+				// extensions. Each is in the middle of its share of that time.
 				delay := s.ttl / 2 * time.Duration(2*i+1) / (2 * trialsPerFault)
 				t := &trial{subject: s, fault: f, delay: delay, addr: b.oneNode()[0]}
 				trials = append(trials, t)
@@ -92,18 +93,19 @@ func (b *bench) faultTable(ctx context.Context, subjects []subject) string {
 	wg.Wait()
 
 	var rows [][]string
-	for repeats := range slices.Chunk(trials, trialsPerFault) {
-		rows = append(rows, b.faultRow(repeats))
+	for group := range slices.Chunk(trials, trialsPerFault) {
+		rows = append(rows, b.faultRow(group))
 	}
 	return markdownTable([]string{
 		"Fault and library", "TTL", "Trials with overlap", "Stale writes", "Rejected by fencing", "Takeover",
 	}, rows)
 }
 
-func (b *bench) faultRow(repeats []*trial) []string {
+// faultRow summarizes the trials of one fault and one subject.
+func (b *bench) faultRow(group []*trial) []string {
 	var overlaps, stale, fenced int
 	var takeovers []time.Duration
-	for _, t := range repeats {
+	for _, t := range group {
 		if t.err != nil {
 			b.recordFailure(fmt.Errorf("%s, %s: %w", t.contender, t.fault, t.err))
 			continue
@@ -114,7 +116,7 @@ func (b *bench) faultRow(repeats []*trial) []string {
 		takeovers = append(takeovers, t.outcome.takeover)
 	}
 
-	first := repeats[0]
+	first := group[0]
 	return []string{
 		fmt.Sprintf("%s: %s", first.fault, first.contender),
 		first.ttl.String(),
@@ -152,7 +154,8 @@ type write struct {
 	Token int64
 }
 
-// judge is the checker for every library.
+// judge counts the holder's writes that came after the successor's first. All libraries are judged alike; those
+// without fencing tokens report 0, so none of their writes counts as fenced.
 func judge(faultAt timestamp, holderWrites []write, successor write) outcome {
 	o := outcome{takeover: successor.At - faultAt}
 	for _, w := range holderWrites {
@@ -238,7 +241,7 @@ func (t *trial) inject(ctx context.Context) error {
 	case partitioned:
 		t.link.Stall(proxy.Both)
 		return nil
-	default:
+	default: // keyLost
 		const deleteMatching = `return redis.call('DEL', unpack(redis.call('KEYS', ARGV[1])))`
 		_, err := resp.Do(ctx, t.addr, "EVAL", deleteMatching, "0", "*"+t.name+"*")
 		return err
@@ -258,6 +261,7 @@ func receiveWrites(w *worker) (writes []write) {
 
 // writeWhileHolding is the task that acquires the lock, and writes until it learns that the lock is lost.
 func writeWhileHolding(ctx context.Context, j job, lock lockFunc) error {
+	// Lock another name first, so that connecting and loading scripts are not part of the trial.
 	if err := errors.Join(lockAndRelease(ctx, lock, rand.Text()), waitForStart()); err != nil {
 		return err
 	}

@@ -13,7 +13,7 @@ import (
 // whether it has been closed.
 const timeout = 5 * time.Second
 
-// Check takes the exit code of the tests and returns the one for the process. If the tests have passed but
+// Check takes the result of m.Run and returns the exit code for the process. If the tests have passed but
 // goroutines are still running, it prints their stacks and returns 1.
 //
 //	func TestMain(m *testing.M) { os.Exit(leaks.Check(m.Run())) }
@@ -22,12 +22,13 @@ func Check(code int) int {
 		return code
 	}
 
-	// The client of the container engine keeps idle HTTP connections, which end by themselves.
+	// Tests that start containers leave idle HTTP connections to the container engine, which close later.
 	ignored := []goleak.Option{
 		goleak.IgnoreAnyFunction("net/http.(*persistConn).readLoop"),
 		goleak.IgnoreAnyFunction("net/http.(*persistConn).writeLoop"),
 	}
 
+	// Find sleeps between its own retries, so this loop does not spin.
 	err := goleak.Find(ignored...)
 	for deadline := time.Now().Add(timeout); err != nil && time.Now().Before(deadline); {
 		err = goleak.Find(ignored...)

@@ -15,12 +15,12 @@ type Client struct {
 	Clock *Clock
 
 	// These settings of the process's Redis client are chosen at random. Change them only before the first call.
-	ReadTimeout   time.Duration // how long it waits for a reply
+	ReadTimeout   time.Duration // how long a call waits for a reply
 	HonorsContext bool          // whether a call also returns when its context ends
 
 	cluster *Cluster
 	links   []*Link
-	running gate
+	running gate // closed while the client is paused
 	killed  atomic.Bool
 
 	mu             sync.Mutex
@@ -46,7 +46,7 @@ func (c *Client) String() string { return fmt.Sprintf("client-%d", c.Index) }
 // Link returns the client's link to the node with the given index.
 func (c *Client) Link(node int) *Link { return c.links[node] }
 
-// Nodes returns all the client's links, to be passed to redlatch.New.
+// Nodes returns the client's link to each node, as the nodes argument of redlatch.New.
 func (c *Client) Nodes() []core.Scripter {
 	nodes := make([]core.Scripter, len(c.links))
 	for i, l := range c.links {
@@ -55,8 +55,8 @@ func (c *Client) Nodes() []core.Scripter {
 	return nodes
 }
 
-// Pause keeps the client from sending and receiving until Resume is called. If stopClock is set, its wall clock
-// stands still meanwhile. Its timers keep running, since a bubble cannot stop single goroutines.
+// Pause keeps the client from sending and receiving until Resume is called. If stopClock is set, the client's
+// wall clock stops too. Its timers keep running, because testing/synctest cannot suspend individual goroutines.
 func (c *Client) Pause(stopClock bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -9,21 +9,22 @@ import (
 	"github.com/redlatch/redlatch/internal/random"
 )
 
-// A source makes the random decisions of one part of a cluster, such as a link. They depend on the seed and
-// the virtual time rather than on earlier decisions, so the order in which goroutines run rarely matters.
+// A source makes the random decisions of one part of a cluster, such as a link. A decision depends only on
+// the seed, the virtual time, and how many decisions the source has already made at that time. The order in
+// which goroutines run therefore matters only if they use the same source at the same instant.
 type source struct {
 	seed uint64
 
 	mu      sync.Mutex
-	instant time.Time // of the last call of next
-	calls   uint64    // of next at that instant
+	instant time.Time // when next was last called
+	calls   uint64    // how often next has been called at that instant
 }
 
 func (c *Cluster) newSource() *source {
 	return &source{seed: rand.NewPCG(c.config.Seed, c.sources.Add(1)).Uint64()}
 }
 
-// next returns a generator for something that is happening now.
+// next returns a new generator for the decisions about one event, such as a request.
 func (s *source) next() *rand.Rand {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -48,7 +49,8 @@ func (c *Cluster) SeedLibrary() (restore func()) {
 // A librarySource implements random.Source.
 type librarySource struct{ *source }
 
-// Below gives all goroutines the same jitter at one instant, so that it does not matter which is first.
+// Below returns a duration in [0, d). It depends only on the seed, d and the virtual time, so the order in which
+// goroutines call it does not matter.
 func (s librarySource) Below(d time.Duration) time.Duration {
 	return between(rand.New(rand.NewPCG(s.seed, uint64(time.Now().UnixNano()))), 0, d-1)
 }

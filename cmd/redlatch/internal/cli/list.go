@@ -18,7 +18,7 @@ import (
 	"github.com/redlatch/redlatch/internal/failure"
 )
 
-const listHelp = `List the locks that are held or awaited.
+const listHelp = `List the locks that have holders or waiters.
 
 In PATTERN, an asterisk matches any text and a question mark matches one character. Quote it for the shell.
 
@@ -28,7 +28,7 @@ show can describe them.`
 func (a *app) listCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:   "ls [PATTERN]",
-		Short: "List the locks that are held or awaited",
+		Short: "List the locks that have holders or waiters",
 		Long:  listHelp,
 		Args: func(_ *cobra.Command, args []string) error {
 			if len(args) > 1 {

@@ -16,14 +16,17 @@ import (
 const lockHelp = `Acquire a lock on behalf of an owner, and exit.
 
 The lock belongs to the owner rather than to a process, so a later step of a CI pipeline can renew or unlock it.
-Nothing extends it, and nothing stops the owner's work when the TTL ends. It excludes redlatch run, and programs
-that use the mutex with the same name.
+Nothing extends it, and nothing stops the owner's work when the TTL ends. It excludes the mutex with the same
+name, whether redlatch run or another program uses it.
 
-With --wait, it polls about once a second. It does not join the lock's queue, so waiters in the queue go first.
+By default it does not wait. With --wait, it polls at intervals that grow to about a second. It does not join the
+lock's queue, so waiters in the queue go first.
+
+Exit codes:
 
     0   the lock was acquired
     73  this owner already holds the lock, and its TTL is unchanged
-    75  someone else holds the lock`
+    75  another owner or process holds the lock`
 
 const lockExamples = `  export REDLATCH_OWNER=pipeline-4711
   redlatch lock deploy/prod --ttl 30m --wait 10m
@@ -34,17 +37,21 @@ const renewHelp = `Set the remaining TTL of an owned lock, which may be longer o
 
 It never acquires the lock.
 
+Exit codes:
+
     0   the lock was renewed
     1   the lock is not held, because it has expired or was unlocked or revoked
-    75  someone else holds the lock`
+    75  another owner or process holds the lock`
 
 const unlockHelp = `Release an owned lock.
 
 With --force, it releases the lock whoever owns it. To take a lock away from a running process, use revoke.
 
+Exit codes:
+
     0   the lock was released
     1   the lock is not held, because it has expired or was unlocked
-    75  someone else holds the lock`
+    75  another owner or process holds the lock`
 
 // ownedFlags holds the flags that the commands on owned locks share.
 type ownedFlags struct {

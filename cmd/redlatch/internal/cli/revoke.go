@@ -25,7 +25,7 @@ does not create a second holder.
 
 With --now the lock is free at once. The next holder may then start while the revoked one is still working.
 
-Without --holder, it fails with a list of the holders to choose from. The exit code is 1 if there are none.`
+Without --holder, it revokes nothing and lists the holders in its error. The exit code is 1 if there are none.`
 
 func (a *app) askCommand() *cobra.Command {
 	cmd := &cobra.Command{

@@ -19,6 +19,9 @@ import (
 
 const runHelp = `Run a command while holding a lock, and exit with the command's exit code.
 
+The lock is a mutex unless you pass --shared, --exclusive or --concurrency. A reader-writer lock is separate from
+the mutex with the same name, so a run with --exclusive does not exclude a run without it.
+
 If the lock cannot be extended, because the nodes are down or redlatch was stopped or killed, the command and its
 descendants get SIGTERM, and then SIGKILL before anyone else can acquire the lock. Processes that the command leaves
 running are terminated too. docs/cli.md lists the cases in which a process can escape this.
@@ -90,13 +93,15 @@ func (a *app) runCommand() *cobra.Command {
 		"the exit code if another client holds the lock")
 
 	flags.Var(newDuration(&a.options.Expiry, 0), "expiry",
-		"how long the lock outlasts a crash (default 30s, or --restart-guard if that is less)")
-	flags.Var(newDuration(&j.holdAtLeast, 0), "hold-at-least", "keep others out for this long, even if the job ends")
+		"how long the lock stays held after a crash (default 30s, or --restart-guard if that is less)")
+	flags.Var(newDuration(&j.holdAtLeast, 0), "hold-at-least",
+		"keep others out for this long, even if the command exits")
 	flags.Var(newDuration(&j.holdAtMost, 0), "hold-at-most", "terminate the command after this long")
 	flags.Var(newDuration(&j.killAfter, 0), "kill-after",
 		"the time from SIGTERM to SIGKILL (default 5s, or a third of --expiry if that is less)")
 	flags.BoolVar(&j.leaveRunning, "leave-running", false, "spare the processes that the command leaves running")
-	flags.StringVar(&j.askSignalName, "ask-signal", "", "`signal` to send the command on redlatch ask, such as TERM")
+	flags.StringVar(&j.askSignalName, "ask-signal", "",
+		"`signal`, such as TERM, that the command gets when someone runs redlatch ask")
 
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		j.name, j.command = args[0], args[1:]
