@@ -3,6 +3,7 @@ package failure
 
 import (
 	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"io"
@@ -24,9 +25,12 @@ const (
 	Invalid
 )
 
-// Classify returns the class of a node's error. Anything other than an error reply from the server
-// is a network failure, and so transient.
+// Classify returns the class of a node's error. Anything other than an error reply or an untrusted
+// certificate is a network failure, and so transient.
 func Classify(err error) Class {
+	if isUntrustedCertificate(err) {
+		return Permanent
+	}
 	reply := Reply(err)
 	if reply == "" {
 		return Transient
@@ -38,6 +42,10 @@ func Classify(err error) Class {
 		return Transient
 	}
 	return Permanent
+}
+
+func isUntrustedCertificate(err error) bool {
+	return errors.As(err, new(*tls.CertificateVerificationError))
 }
 
 // SlotMigrating reports whether err means that a healthy cluster is moving the lock's keys.
@@ -121,7 +129,7 @@ func Rejected(err error) bool {
 		return !stoppedMidway && !describesNetworkFailure(reply)
 	}
 	var opErr *net.OpError
-	return errors.As(err, &opErr) && opErr.Op == "dial"
+	return errors.As(err, &opErr) && opErr.Op == "dial" || isUntrustedCertificate(err)
 }
 
 // BrokenConnection reports whether err is the failure of an established connection, in which case

@@ -2,6 +2,8 @@ package failure_test
 
 import (
 	"context"
+	"crypto/tls"
+	"crypto/x509"
 	"errors"
 	"fmt"
 	"io"
@@ -62,6 +64,13 @@ func TestOtherErrorsAreTransient(t *testing.T) {
 		if reply, class := failure.Reply(err), failure.Classify(err); reply != "" || class != failure.Transient {
 			t.Errorf("%q has the reply %q and class %d, want none and Transient", text, reply, class)
 		}
+	}
+}
+
+func TestUntrustedCertificateIsPermanent(t *testing.T) {
+	err := nest(&tls.CertificateVerificationError{Err: x509.UnknownAuthorityError{}})
+	if class, rejected := failure.Classify(err), failure.Rejected(err); class != failure.Permanent || !rejected {
+		t.Errorf("Classify = %d and Rejected = %t, want Permanent and true", class, rejected)
 	}
 }
 
