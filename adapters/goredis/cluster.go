@@ -3,8 +3,20 @@ package goredis
 import (
 	"context"
 	"fmt"
+	"time"
+
+	"github.com/redis/go-redis/v9"
 
 	"github.com/redlatch/redlatch/core"
+)
+
+const (
+	// reloadTimeout is long enough to connect to a distant server, and short enough to try several servers
+	// before a lease expires.
+	reloadTimeout = 2 * time.Second
+
+	// reloadPause limits the rate of reloads. go-redis pauses for as long between its own.
+	reloadPause = 200 * time.Millisecond
 )
 
 // Route implements [core.Pipeliner].
@@ -25,9 +37,35 @@ func (s *Scripter) Route(key string) (server string, ok bool) {
 // Refresh implements [core.Refresher]. A cluster client would otherwise keep sending to a dead primary for up
 // to a minute.
 func (s *Scripter) Refresh() {
-	if s.cluster != nil {
-		s.cluster.ReloadState(context.Background())
+	if s.cluster == nil {
+		return
 	}
+	if s.cluster.Options().ClusterSlots != nil {
+		// The map comes from elsewhere, such as Sentinel. Starting over might ask the same server again.
+		s.cluster.ReloadState(context.Background())
+		return
+	}
+
+	if s.isReloading.CompareAndSwap(false, true) {
+		go func() {
+			defer s.isReloading.Store(false)
+			s.reloadSlotMap()
+			time.Sleep(reloadPause)
+		}()
+	}
+}
+
+// reloadSlotMap makes the cluster client ask a random server for the slot map. That may be the server that has
+// vanished, so it gives up after reloadTimeout and lets the next Refresh pick again. ReloadState cannot be
+// canceled: it would dial that server for 25 s, and block all other reloads meanwhile.
+func (s *Scripter) reloadSlotMap() {
+	// Unlike a deadline, cancellation does not interrupt a slow reply, which would cost a pooled connection.
+	ctx, cancel := context.WithCancel(context.Background())
+	defer cancel()
+	defer time.AfterFunc(reloadTimeout, cancel).Stop()
+
+	// ForEachShard begins by reloading the map with the caller's context.
+	_ = s.cluster.ForEachShard(ctx, func(context.Context, *redis.Client) error { return nil })
 }
 
 // primaryFor returns the client of the server that has key. WAIT needs it, because a cluster client would

@@ -21,10 +21,17 @@
 //
 // # Cluster failovers
 //
-// When a server stops replying, the adapter makes a cluster client reload its slot map. The client asks a random
-// server for that. If it picks one that has vanished without refusing connections, it dials it DialerRetries
-// times for DialTimeout each, 25 s in recent versions, and leases on that shard may be lost. Keep the product of
-// the two below a third of Expiry.
+// Set DialerRetries to 1 on a cluster client. Versions without that option, such as 9.7.3, need no setting.
+//
+// The client reloads its slot map from a random server, one reload at a time. If it picks a primary that has
+// vanished without refusing connections, it dials it DialerRetries times for DialTimeout each, 25 s by default,
+// and leases on that shard may be lost. When a server stops replying, the adapter starts reloads that stop
+// dialing after 2 s. It cannot limit those that the client starts by itself, such as every
+// ClusterStateReloadInterval, so shortening that interval raises the risk.
+//
+// We made a primary vanish from a cluster of six servers, whose failovers took 5 and 15 s. With version 9.24.1
+// and the default Expiry, 3 of 192 clients with default options lost their lease, as did 12 of 96 that reloaded
+// every 2 s. With DialerRetries set to 1, none of 192 did, at either interval.
 //
 // # Retries
 //

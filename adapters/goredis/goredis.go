@@ -36,6 +36,7 @@ type Scripter struct {
 
 	hasSucceeded atomic.Bool // a call has succeeded, so a cluster client has its slot map
 	keysVerified atomic.Bool // see primaryFor
+	isReloading  atomic.Bool // see Refresh
 }
 
 var _ interface {
