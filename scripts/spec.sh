@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Checks the models in tests/spec with Spin. Each model must have no violation, and each bug that it
-# lists must cause one.
+# Checks the models in tests/spec with Spin. Each model must have no violation. A model also lists
+# deliberate bugs that can be switched on, and each of them must cause a violation.
 #
 #   scripts/spec.sh [MODEL]...    # default: all models
 set -euo pipefail
@@ -15,10 +15,17 @@ trap 'rm -rf "$work"' EXIT
 cd "$work"
 
 # check MODEL BUG searches all states of a model, and leaves Spin's report in the file "report".
+# BUG is the name of the bug to switch on, or 0 for none.
 check() {
 	local model=$1 bug=$2 search= options=-E
-	[ "$bug" = 0 ] || search=-DBFS                         # find the shortest counterexample
-	! grep -q '^end:' "$models/$model.pml" || options=     # the model also checks for deadlocks
+	if [ "$bug" != 0 ]; then
+		search=-DBFS # find the shortest counterexample
+	fi
+
+	# -E ignores deadlocks. Omit it if the model marks its valid end states with the label "end".
+	if grep -q '^end:' "$models/$model.pml"; then
+		options=
+	fi
 
 	rm -f ./*
 	spin -a -DBUG="$bug" "$models/$model.pml" >/dev/null

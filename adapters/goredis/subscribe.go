@@ -10,7 +10,10 @@ import (
 func (s *Scripter) Subscribe(ctx context.Context, channel string, ready func(), deliver func(message string)) error {
 	sub := s.client.Subscribe(ctx)
 	defer sub.Close()
-	defer context.AfterFunc(ctx, func() { _ = sub.Close() })() // Receive ignores cancellation
+
+	// Receive ignores cancellation, so interrupt it by closing the subscription.
+	stop := context.AfterFunc(ctx, func() { _ = sub.Close() })
+	defer stop()
 
 	if err := sub.Subscribe(ctx, channel); err != nil {
 		return err

@@ -23,10 +23,10 @@ type lease struct {
 	until time.Time
 }
 
-func newLease(t *testing.T, token int64, valid time.Duration) *lease {
+func newLease(t *testing.T, token int64, validFor time.Duration) *lease {
 	ctx, end := context.WithCancel(context.Background())
 	t.Cleanup(end)
-	return &lease{ctx: ctx, end: end, token: token, until: time.Now().Add(valid)}
+	return &lease{ctx: ctx, end: end, token: token, until: time.Now().Add(validFor)}
 }
 
 func (l *lease) Context() context.Context { return l.ctx }
@@ -39,10 +39,10 @@ func (l *lease) ValidUntil() time.Time {
 	return l.until
 }
 
-func (l *lease) extend(valid time.Duration) {
+func (l *lease) extend(validFor time.Duration) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.until = time.Now().Add(valid)
+	l.until = time.Now().Add(validFor)
 }
 
 func TestHistoryRecordsEachOutcome(t *testing.T) {
@@ -53,28 +53,28 @@ func TestHistoryRecordsEachOutcome(t *testing.T) {
 			return h.Begin(checker.Request{Name: "a", Client: "c", Kind: checker.Exclusive})
 		}
 
-		released, lost, refused, open := begin(), begin(), begin(), begin()
+		released, lost, refused, stillHeld := begin(), begin(), begin(), begin()
 		time.Sleep(time.Second)
-		l := newLease(t, 1, time.Minute)
-		released.Granted(l)
+		releasedLease := newLease(t, 1, time.Minute)
+		released.Granted(releasedLease)
 		time.Sleep(time.Second)
-		l.extend(time.Minute)
+		releasedLease.extend(time.Minute)
 		released.Released()
-		l.end()
+		releasedLease.end()
 
-		l2 := newLease(t, 2, time.Minute)
-		lost.Granted(l2)
+		lostLease := newLease(t, 2, time.Minute)
+		lost.Granted(lostLease)
 		time.Sleep(time.Second)
-		l2.end()
+		lostLease.end()
 		synctest.Wait()
 		time.Sleep(time.Second)
-		lost.Released()
+		lost.Released() // not recorded, because the lease has already been lost
 
 		refused.GaveUp()
 
-		l4 := newLease(t, 4, time.Second)
-		open.Granted(l4)
-		l4.extend(time.Hour)
+		heldLease := newLease(t, 4, time.Second)
+		stillHeld.Granted(heldLease)
+		heldLease.extend(time.Hour)
 
 		after := func(seconds int) time.Time { return start.Add(time.Duration(seconds) * time.Second) }
 		want := []checker.Acquisition{

@@ -23,6 +23,7 @@ type processBackend struct{}
 func (processBackend) check(_ context.Context, req request) error {
 	_, err := findProgram(cmp.Or(req.image, defaultImage()))
 	if err != nil && req.image != "" && len(installedPrograms()) > 0 {
+		// A server is installed, but not the requested version.
 		return fmt.Errorf("%w: %w", err, ErrUnsupported)
 	}
 	return err
@@ -106,6 +107,8 @@ func (p *process) run() error {
 	if err := cmd.Start(); err != nil {
 		return err
 	}
+
+	// If this process dies, the watchdog kills the server and removes its directory.
 	stopWatchdog, err := startWatchdog(`kill -KILL "$1"; rm -rf "$2"`, strconv.Itoa(cmd.Process.Pid), p.dir)
 	if err != nil {
 		return errors.Join(err, cmd.Process.Kill(), cmd.Wait())

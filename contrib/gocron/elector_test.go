@@ -24,7 +24,7 @@ func TestElectorRunsJobOnceAcrossChangeOfLeader(t *testing.T) {
 			return cron.WithDistributedElector(elector)
 		})
 
-		s.sleepUntil(3, 30*time.Second)
+		s.sleepUntil(3, 30*time.Second) // halfway between runs 3 and 4 of the job
 		if err := electors[0].IsLeader(t.Context()); err != nil {
 			t.Fatal(err)
 		}

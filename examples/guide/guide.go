@@ -66,9 +66,9 @@ func refreshSession(ctx context.Context, session *redlatch.Mutex, refresh Work) 
 	if err != nil {
 		return err
 	}
-	return redlatch.Do(ctx, mutex, func(ctx context.Context) error { // obtain, and later release
+	return redlatch.Do(ctx, mutex, func(ctx context.Context) error {
 		lease, _ := redlatch.FromContext(ctx)
-		if err := lease.Extend(ctx, 10*time.Second); err != nil { // refresh with another TTL
+		if err := lease.Extend(ctx, 10*time.Second); err != nil {
 			return err
 		}
 		return refresh(ctx)
@@ -76,7 +76,7 @@ func refreshSession(ctx context.Context, session *redlatch.Mutex, refresh Work) 
 }
 
 func isLocked(ctx context.Context, session *redlatch.Mutex) (bool, error) {
-	state, err := admin.Inspect(ctx, session) // peek
+	state, err := admin.Inspect(ctx, session)
 	return err == nil && state.Held, err
 }
 

@@ -14,7 +14,8 @@ import (
 // A poolScripter is a redlatch.Scripter on a redsync pool.
 type poolScripter struct{ pool redsyncredis.Pool }
 
-// EvalSha asks for the source without contacting the server. The pool needs it, and tries EVALSHA itself.
+// EvalSha always returns ErrNoScript, so that redlatch calls Eval with the script's source. The pool needs the
+// source, and tries EVALSHA itself.
 func (poolScripter) EvalSha(context.Context, string, []string, []string) (any, error) {
 	return nil, core.ErrNoScript
 }

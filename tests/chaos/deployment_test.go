@@ -18,21 +18,22 @@ import (
 	"github.com/redlatch/redlatch/tests/workload/adapter"
 )
 
-// A deployment is the servers of one round, and the faults that they can have.
+// A deployment is the servers of one round, and the schedules of the faults to inject into them.
 type deployment struct {
 	servers   []*server
 	schedules []schedule
 	settings  settings
 
-	// node is set if the servers form one node. Its clients find the servers by themselves, so they cannot be
-	// made to use proxies.
+	// node is set for Sentinel and Cluster, where all the servers together are one node. Their clients discover
+	// the servers' real addresses, so they cannot be made to use proxies.
 	node *adapter.Node
 }
 
 // A deployFunc starts the servers for the round with the given number, and stops them when the test ends.
 type deployFunc func(t *testing.T, round int) *deployment
 
-// serverConfig cycles through the available versions of Redis and Valkey.
+// serverConfig returns the configuration of a server that runs the nth available version of Redis or Valkey,
+// wrapping around after the last.
 func serverConfig(t *testing.T, n int, args ...string) *redistest.Config {
 	images := redistest.Images(t)
 	return &redistest.Config{Image: images[n%len(images)], AppendOnly: true, Args: args}
@@ -61,7 +62,7 @@ func independentServers(count int) deployFunc {
 		}
 		if count > 1 {
 			together := slices.Concat(outages("majority", d.servers[count/2:]...), outages("all servers", d.servers...))
-			d.schedules = append(d.schedules, schedule{25 * time.Second, together})
+			d.schedules = append(d.schedules, schedule{meanPause: 25 * time.Second, faults: together})
 		}
 		return d
 	}
@@ -73,7 +74,7 @@ func sentinel(t *testing.T, round int) *deployment {
 	d.node = &adapter.Node{Addrs: s.Addrs(), Primary: s.Name()}
 	d.settings.MinReplicas = len(d.servers) - 1 // any of the replicas may be promoted
 
-	// On a busy machine, the sentinels would otherwise fail over by themselves, even in the calm period.
+	// On a busy machine, the sentinels would otherwise fail over by themselves, even after the faults have stopped.
 	for _, addr := range s.Addrs() {
 		_, err := command(addr, "SENTINEL", "SET", s.Name(),
 			"down-after-milliseconds", 600_000, "failover-timeout", 10_000)
@@ -82,13 +83,16 @@ func sentinel(t *testing.T, round int) *deployment {
 		}
 	}
 
-	var others []fault
+	var serverFaults []fault
 	for _, server := range d.servers {
-		paused := outages("server", server)[0]
-		others = append(append(others, paused), server.disconnections()...)
+		pause := outages("server", server)[0] // servers are killed only as part of a failover
+		serverFaults = append(append(serverFaults, pause), server.disconnections()...)
 	}
 	failovers := []fault{d.failover(s, "primary killed", true), d.failover(s, "planned failover", false)}
-	d.schedules = []schedule{{6 * time.Second, failovers}, {4 * time.Second, others}}
+	d.schedules = []schedule{
+		{meanPause: 6 * time.Second, faults: failovers},
+		{meanPause: 4 * time.Second, faults: serverFaults},
+	}
 	return d
 }
 
@@ -152,16 +156,19 @@ func cluster(t *testing.T, round int) *deployment {
 	d := newDeployment(t, servers)
 	d.node = &adapter.Node{Addrs: redistest.Addrs(servers)}
 
-	var others, migrations []fault
+	var serverFaults, migrations []fault
 	for _, s := range d.servers {
-		others = slices.Concat(others, outages("server", s), s.disconnections())
+		serverFaults = slices.Concat(serverFaults, outages("server", s), s.disconnections())
 	}
 	config := d.settings.config()
 	for _, name := range config.LockNames() {
 		m := &migration{servers: d.servers, slot: int(keys.Slot(name))}
 		migrations = append(migrations, fault{"slot migrated", expiry / 2, m.begin, m.finish, d.servers})
 	}
-	d.schedules = []schedule{{4 * time.Second, others}, {4 * time.Second, migrations}}
+	d.schedules = []schedule{
+		{meanPause: 4 * time.Second, faults: serverFaults},
+		{meanPause: 4 * time.Second, faults: migrations},
+	}
 	return d
 }
 
@@ -181,7 +188,9 @@ func (m *migration) begin() error {
 	return retry(func() error { _, err := m.moveKeys(1); return err })
 }
 
+// open finds the server that has the slot, and marks the slot as migrating from there to the next server.
 func (m *migration) open() error {
+	// Find any key in the slot. Only the slot's owner accepts a command for it; the others reply with MOVED.
 	key := 0
 	for int(keys.Slot(strconv.Itoa(key))) != m.slot {
 		key++
@@ -215,6 +224,8 @@ func (m *migration) moveKeys(count int) (moved bool, err error) {
 	return true, m.source.send(append([]any{"MIGRATE", host, port, "", 0, 30_000, "KEYS"}, names...)...)()
 }
 
+// finish moves the remaining keys, and tells every server about the slot's new owner, starting with the target and
+// the source.
 func (m *migration) finish() error {
 	return retry(func() (err error) {
 		for moved := true; moved && err == nil; {

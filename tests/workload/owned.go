@@ -13,16 +13,21 @@ import (
 	"github.com/redlatch/redlatch/owned"
 )
 
-// An ownership is a worker's use of an owned lock. The owner is the worker's name, so owners repeat.
+// An ownership is a worker's use of an owned lock. The owner is the worker's name, so successive
+// acquisitions can have the same owner.
 type ownership struct {
 	*worker
 	acquisition *acquisition
 	data        string
-	revoked     bool // the lock stays taken until it is released, even if the record says that it expires sooner
+
+	// revoked is set if a renewal found that an operator had revoked the lock. That renewal had no effect, but it
+	// may have lowered acquisition.ValidUntil. The lock could then outlast its recorded deadline, so the worker
+	// must release it rather than leave it to expire.
+	revoked bool
 }
 
-// useOwnedLock acquires an owned lock that has the name of a mutex. It then renews, reads and releases the lock
-// through other clients, or leaves it to expire.
+// useOwnedLock acquires an owned lock under the name of one of the workload's mutexes, so that the two compete. It
+// then renews, reads and releases the lock through random clients, or leaves it to expire.
 func (w *worker) useOwnedLock(ctx context.Context) {
 	a := w.begin(w.randomLock(mutex))
 	o := &ownership{worker: w, acquisition: a, data: fmt.Sprint("acquisition ", a.ID)}
@@ -40,8 +45,8 @@ func (w *worker) useOwnedLock(ctx context.Context) {
 		}
 	}
 
-	a.Wrote = time.Now()
-	if w.oneIn(8) && !o.revoked {
+	a.Wrote = time.Now() // the simulated write that checkRegister replays
+	if leaveToExpire := w.oneIn(8) && !o.revoked; leaveToExpire {
 		a.publish()
 		return
 	}
@@ -69,7 +74,8 @@ func (o *ownership) acquire(ctx context.Context) bool {
 	return true
 }
 
-// throughPeer returns the lock as a random client of this process sees it.
+// throughPeer returns the same lock on a random client of this process that uses the same database, which may be the
+// worker's own. It also returns a call with which to check the result of the named method.
 func (o *ownership) throughPeer(ctx context.Context, method string) (*owned.Lock, *call) {
 	peers := slices.DeleteFunc(o.runningClients(), func(c *Client) bool { return c.Database != o.client.Database })
 	peer := o.client
@@ -114,7 +120,8 @@ func (o *ownership) renew(ctx context.Context) {
 
 	lock, c := o.throughPeer(ctx, "Renew")
 	record, err := lock.Renew(ctx, o.name, ttl)
-	if o.revoked = errors.Is(err, owned.ErrNotLocked) && c.phase.has(Revocations); o.revoked {
+	o.revoked = errors.Is(err, owned.ErrNotLocked) && c.phase.has(Revocations)
+	if o.revoked {
 		return
 	}
 	o.checkResult(c, record, err)

@@ -23,7 +23,7 @@ const listHelp = `List the locks that have holders or waiters.
 In PATTERN, an asterisk matches any text and a question mark matches one character. Quote it for the shell.
 
 This iterates over all keys of all servers with SCAN. It does not find locks that only other libraries use, but
-show can describe them.`
+redlatch show can describe such a lock if you know its name.`
 
 func (a *app) listCommand() *cobra.Command {
 	return &cobra.Command{

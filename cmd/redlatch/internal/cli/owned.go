@@ -16,8 +16,8 @@ import (
 const lockHelp = `Acquire a lock on behalf of an owner, and exit.
 
 The lock belongs to the owner rather than to a process, so a later step of a CI pipeline can renew or unlock it.
-Nothing extends it, and nothing stops the owner's work when the TTL ends. It excludes the mutex with the same
-name, whether redlatch run or another program uses it.
+Nothing extends it, and nothing stops the owner's work when the TTL ends. While it is held, neither redlatch run
+nor any other program can acquire the mutex with the same name.
 
 By default it does not wait. With --wait, it polls at intervals that grow to about a second. It does not join the
 lock's queue, so waiters in the queue go first.
@@ -85,7 +85,7 @@ func (a *app) lockCommand() *cobra.Command {
 	f.addOwner(cmd)
 	f.addTTL(cmd)
 	var wait time.Duration
-	cmd.Flags().VarP(newDuration(&wait, 0), "wait", "w", "how long to wait for the lock, or for the nodes")
+	cmd.Flags().VarP(newDuration(&wait, 0), "wait", "w", "how long to wait if the lock is held or the nodes are down")
 	data := cmd.Flags().String("data", "", "`text` to store with the lock, for redlatch show --data")
 
 	cmd.RunE = a.withSession(func(ctx context.Context, s *session, args []string) error {

@@ -15,17 +15,18 @@ import (
 const askHelp = `Ask the holders of a lock to release it.
 
 The request reaches programs that use Lease.ReleaseRequested, and commands under redlatch run --ask-signal. They
-are free to ignore it. The exit code is 1 if the lock has no holder that could receive it.`
+are free to ignore it, and exit code 0 does not mean that any holder was listening. The exit code is 1 if there is no
+process to ask, for example because the lock is free, is an owned lock, or is held through another library.`
 
 const revokeHelp = `Take a lock away from its holder.
 
-The holder can no longer extend the lock, and finds out at its next extension, or at once if it listens for
-requests as redlatch run does. Others get the lock when the holder releases it or when it expires, so revoking
-does not create a second holder.
+The holder can no longer extend the lock, and finds out at its next extension, or at once if it is redlatch run
+or a program that uses Lease.ReleaseRequested. Others get the lock when the holder releases it or when it expires,
+so revoking does not create a second holder.
 
 With --now the lock is free at once. The next holder may then start while the revoked one is still working.
 
-Without --holder, it revokes nothing and lists the holders in its error. The exit code is 1 if there are none.`
+Without --holder, it fails with an error that lists the holders. The exit code is 1 if the lock has no holder.`
 
 func (a *app) askCommand() *cobra.Command {
 	cmd := &cobra.Command{

@@ -20,7 +20,7 @@ import (
 const runHelp = `Run a command while holding a lock, and exit with the command's exit code.
 
 The lock is a mutex unless you pass --shared, --exclusive or --concurrency. A reader-writer lock is separate from
-the mutex with the same name, so a run with --exclusive does not exclude a run without it.
+the mutex with the same name, so --shared and --exclusive do not keep out a command that holds the mutex.
 
 If the lock cannot be extended, because the nodes are down or redlatch was stopped or killed, the command and its
 descendants get SIGTERM, and then SIGKILL before anyone else can acquire the lock. Processes that the command leaves
@@ -95,11 +95,11 @@ func (a *app) runCommand() *cobra.Command {
 	flags.Var(newDuration(&a.options.Expiry, 0), "expiry",
 		"how long the lock stays held after a crash (default 30s, or --restart-guard if that is less)")
 	flags.Var(newDuration(&j.holdAtLeast, 0), "hold-at-least",
-		"keep others out for this long, even if the command exits")
+		"keep the lock for this long after acquiring it, even if the command exits")
 	flags.Var(newDuration(&j.holdAtMost, 0), "hold-at-most", "terminate the command after this long")
 	flags.Var(newDuration(&j.killAfter, 0), "kill-after",
 		"the time from SIGTERM to SIGKILL (default 5s, or a third of --expiry if that is less)")
-	flags.BoolVar(&j.leaveRunning, "leave-running", false, "spare the processes that the command leaves running")
+	flags.BoolVar(&j.leaveRunning, "leave-running", false, "do not terminate processes that outlive the command")
 	flags.StringVar(&j.askSignalName, "ask-signal", "",
 		"`signal`, such as TERM, that the command gets when someone runs redlatch ask")
 

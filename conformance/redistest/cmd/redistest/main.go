@@ -5,13 +5,15 @@
 // The command's environment has these variables:
 //
 //   - REDLATCH_ADDRS: the comma-separated addresses of the standalone servers.
-//   - REDLATCH_KIND: where they come from: addrs, containers, process or embedded.
+//   - REDLATCH_KIND: how the standalone servers run: containers, process (child processes), embedded
+//     (miniredis), or addrs (already running, and listed in REDLATCH_ADDRS).
 //   - REDLATCH_CLUSTER_ADDRS: with -cluster, the addresses of the Cluster's nodes.
 //   - REDLATCH_SENTINEL_ADDRS, REDLATCH_SENTINEL_NAME: with -sentinel, the addresses of the sentinels
-//     and their name for the primary.
+//     and the name under which they monitor the primary.
 //
-// Redistest exits with the command's status, or with 2 if the command could not be run to its end.
-// If it is interrupted, it interrupts the command and gives it ten seconds to exit.
+// Redistest exits with the command's status, or with 2 if the servers or the command could not be
+// started, or a signal killed the command. If redistest is interrupted, it interrupts the command and
+// gives it ten seconds to exit.
 //
 // With -images, it only builds the named container images, or the default ones, if they are missing.
 package main
