@@ -326,6 +326,11 @@ func testOwned(e *env) {
 	}
 	e.wantError(there.Release(e.ctx, "bob"), redlatch.ErrNotAcquired, "Release by another owner")
 
+	_, err = there.Acquire(e.ctx, "alice", longExpiry, nil)
+	if !errors.As(err, &held) || !held.SameOwner {
+		e.Fatalf("Acquire by the same owner: got %v, want an *owned.HeldError with SameOwner", err)
+	}
+
 	_, err = there.Renew(e.ctx, "alice", longExpiry)
 	e.must(err, "Renew in another process")
 	e.must(there.Release(e.ctx, "alice"), "Release in another process")

@@ -64,6 +64,9 @@ func NewKind(rules string) *Kind {
 // lua/holderset.lua, and need to define only hasRoomFor.
 func NewSharedKind(rules string) *Kind { return NewKind(holderSetLua + "\n" + rules) }
 
+// With returns a kind whose rules are k's followed by the given Lua source, which may redefine them.
+func (k *Kind) With(rules string) *Kind { return NewKind(k.rules + "\n" + rules) }
+
 // Script returns a script for [Resource.Run] whose body can use the prelude, the kind's rules and
 // the queue. Like every script, it must be safe to run twice or late.
 func (k *Kind) Script(body string) *Script { return newScript(preludeLua, k.rules, queueLua, body) }

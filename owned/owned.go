@@ -44,17 +44,21 @@ var (
 	renewLua string
 	//go:embed lua/remove.lua
 	removeLua string
+	//go:embed lua/undo.lua
+	undoLua string
 
-	spec = func() core.Spec {
+	mutex = redlock.MutexSpec().Kind
+	spec  = func() core.Spec {
 		s := redlock.MutexSpec()
+		s.Kind = mutex.With(recordLua + undoLua)
 		s.Mode, s.ModeInID, s.ExtraKey = "owned", true, "owner"
 		return s
 	}()
 
-	commitScript = spec.Kind.Script(recordLua + commitLua)
-	readScript   = spec.Kind.Script(recordLua + readLua)
-	renewScript  = spec.Kind.Script(recordLua + renewLua)
-	removeScript = spec.Kind.Script(recordLua + removeLua)
+	commitScript = mutex.Script(recordLua + commitLua)
+	readScript   = mutex.Script(recordLua + readLua)
+	renewScript  = mutex.Script(recordLua + renewLua)
+	removeScript = mutex.Script(recordLua + removeLua)
 )
 
 // The limits on the size of an owner and of a lock's data, in bytes.
@@ -86,8 +90,9 @@ type HeldError struct {
 	Holder Record
 
 	// SameOwner reports that Acquire found the lock held by the owner that it was called with, for example
-	// because an earlier call succeeded and its process then crashed. An earlier call that returned an error is
-	// different: it releases its lock in the background, so that lock must not be relied on.
+	// because an earlier call's reply was lost. The caller may rely on that lock until Holder.ValidUntil, even
+	// if the earlier call returned an error, unless the owner has since called Release or Renew without getting
+	// a result. SameOwner is false if an operator has revoked the lock.
 	SameOwner bool
 }
 
@@ -143,11 +148,32 @@ func (l *Lock) Acquire(ctx context.Context, owner string, ttl time.Duration, dat
 		if err != nil {
 			return Record{}, err
 		}
-		if holder.isSettled() || attempt == tuning.SplitVoteRetries {
-			return Record{}, l.resource.Wrap(&HeldError{Holder: holder.Record, SameOwner: holder.Owner == owner})
+
+		refusal := &HeldError{Holder: holder.Record}
+		isFinal := holder.isSettled()
+		if holder.Owner == owner {
+			if refusal.SameOwner, err = l.confirm(ctx, holder.id); err != nil {
+				return Record{}, err
+			}
+			isFinal = refusal.SameOwner
+		}
+		if isFinal || attempt == tuning.SplitVoteRetries {
+			return Record{}, l.resource.Wrap(refusal)
 		}
 		backoff.Sleep(ctx, backoff.Delay(time.Since(start), attempt))
 	}
+}
+
+// confirm makes it safe to rely on a lock that an earlier call has acquired, and reports whether id still holds it.
+// That call may have failed. It would then release the lock, unless it has been renewed; see lua/undo.lua.
+func (l *Lock) confirm(ctx context.Context, id string) (isHeld bool, err error) {
+	const shortestTTL, noVersion = "1", "" // without a version, a renewal keeps a TTL that is longer
+	args := []string{id, shortestTTL, shortestTTL, noVersion}
+	err = l.write(ctx, core.RunRequest{Script: renewScript, Args: args, Replicate: true})
+	if errors.Is(err, ErrNotLocked) {
+		return false, nil
+	}
+	return err == nil, err
 }
 
 // tryAcquire acquires the mutex for a short time, and then commits the record and the full TTL. If this

@@ -682,10 +682,17 @@ var mutants = []mutant{
 		test: "tests/virtual/TestDelayedCallsDoNotUndoALaterRenewal",
 	},
 	{
+		rule: "A failed Acquire does not release a lock that a retry relies on.",
+		file: "owned/lua/undo.lua",
+		from: "if record[2] ~= '0' then return end",
+		to:   "",
+		test: "tests/virtual/TestFailedAcquireDoesNotReleaseALockThatARetryReliesOn",
+	},
+	{
 		rule: "A refusal says whether the holder is the same owner.",
 		file: "owned/owned.go",
-		from: "SameOwner: holder.Owner == owner",
-		to:   `SameOwner: holder.Owner != ""`,
+		from: "if holder.Owner == owner {",
+		to:   `if holder.Owner != "" {`,
 		test: "owned/TestRefusedAcquireDescribesTheHolder",
 	},
 	{

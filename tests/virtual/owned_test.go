@@ -231,6 +231,50 @@ func TestDelayedCallsDoNotAffectALaterAcquisitionByTheSameOwner(t *testing.T) {
 	})
 }
 
+// failAfterCommit makes an Acquire by alice fail although the nodes have stored its record. The release that undoes
+// it reaches them after the given delay.
+func (w *world) failAfterCommit(releaseDelay time.Duration) {
+	w.Helper()
+	p := w.newProcess()
+	p.inject("commit", once, delayReply(150*ms))
+	p.inject("release", always, delayRequest(releaseDelay))
+	_, err := p.owned().Acquire(w.withTimeout(100*ms), "alice", time.Minute, []byte(secret))
+	w.wantMessage(err, "deadline exceeded")
+}
+
+func TestFailedAcquireDoesNotReleaseALockThatARetryReliesOn(t *testing.T) {
+	runOn1And3(t, func(w *world) {
+		w.failAfterCommit(time.Second)
+		record, err := w.newProcess().owned().Get(w.ctx)
+		w.check(err)
+
+		w.wantHeldBy(errorOf(w.newProcess().owned().Acquire(w.ctx, "alice", time.Hour, nil)), record, true)
+		time.Sleep(time.Minute - time.Second)
+		w.wantOwner(record)
+		time.Sleep(time.Second)
+		w.wantNotLocked()
+	})
+}
+
+func TestFailedAcquireIsUndoneIfNoRetryReliesOnIt(t *testing.T) {
+	runOn1And3(t, func(w *world) {
+		w.failAfterCommit(time.Second)
+		w.wantError(errorOf(w.newProcess().owned().Acquire(w.ctx, "bob", time.Hour, nil)), redlatch.ErrNotAcquired)
+		time.Sleep(2 * time.Second)
+		w.wantNotLocked()
+		wantEqual(w, "the record exists", w.nodes[0].exists(recordKey), false)
+	})
+}
+
+func TestRetryAcquiresALockThatIsUndoneWhileItLooks(t *testing.T) {
+	runOn1And3(t, func(w *world) {
+		w.failAfterCommit(100 * ms)
+		p := w.newProcess()
+		p.inject("renew", once, delayRequest(150*ms))
+		w.wantOwner(w.own(p, "alice", time.Minute))
+	})
+}
+
 func TestDelayedCallsDoNotUndoALaterRenewal(t *testing.T) {
 	runOn1And3(t, func(w *world) {
 		p, other := w.newProcess(), w.newProcess()

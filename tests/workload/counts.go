@@ -35,6 +35,7 @@ const (
 	countShutdowns       = "graceful shutdowns"
 	countOwnedRenewals   = "owned locks renewed"
 	countOwnedReleases   = "owned locks released"
+	countOwnedRecoveries = "owned locks found by a retry"
 	countStaleWrites     = "stale writes fenced off"
 )
 

@@ -53,7 +53,32 @@ func (w *worker) useOwnedLock(ctx context.Context) {
 	w.withRandomTimeout(context.WithoutCancel(ctx), o.release)
 }
 
+// acquire reports whether the worker has got the lock. Like a real client, it repeats a call whose outcome is unknown.
 func (o *ownership) acquire(ctx context.Context) bool {
+	var record owned.Record
+	var err error
+	o.withRandomTimeout(ctx, func(ctx context.Context) { record, err = o.callAcquire(ctx) })
+	if err != nil && !errors.Is(err, redlatch.ErrNotAcquired) {
+		record, err = o.callAcquire(ctx)
+	}
+
+	var held *owned.HeldError
+	if errors.As(err, &held) && held.SameOwner && string(held.Holder.Data) == o.data {
+		record, err = held.Holder, nil
+		o.count(countOwnedRecoveries)
+	}
+	if err != nil {
+		return false
+	}
+
+	a := o.acquisition
+	a.Granted, a.Token, a.ValidUntil = time.Now(), record.Token, record.ValidUntil
+	a.publish()
+	o.count(CountGrants)
+	return true
+}
+
+func (o *ownership) callAcquire(ctx context.Context) (owned.Record, error) {
 	a, p := o.acquisition, o.acquisition.lock.provider
 	c := o.newCall(ctx, "owned Acquire "+a.Name, p)
 	ttl := o.between(o.config.Options.Expiry/4, o.config.MaxTTL())
@@ -61,17 +86,10 @@ func (o *ownership) acquire(ctx context.Context) bool {
 	c.checkError(err, redlatch.ErrNotAcquired, redlatch.ErrLost)
 
 	var held *owned.HeldError
-	if errors.As(err, &held) && held.SameOwner != (held.Holder.Owner == o.name) {
-		c.violated(RuleAPI, "SameOwner is %t, but the holder is %q", held.SameOwner, held.Holder.Owner)
+	if errors.As(err, &held) && held.SameOwner && held.Holder.Owner != o.name {
+		c.violated(RuleAPI, "SameOwner is true, but the holder is %q", held.Holder.Owner)
 	}
-	if err != nil {
-		return false
-	}
-
-	a.Granted, a.Token, a.ValidUntil = time.Now(), record.Token, record.ValidUntil
-	a.publish()
-	o.count(CountGrants)
-	return true
+	return record, err
 }
 
 // throughPeer returns the same lock on a random client of this process that uses the same database, which may be the
