@@ -38,7 +38,8 @@ func newBatcher(n *node, pipelined bool) *batcher {
 		b.maxBatchSize, b.maxInFlight = 1, tuning.MaxSingleCallsInFlight
 	case n.client.opts.MinReplicas > 0:
 		// While a replica is stalled, each batch keeps one of the application's connections until WAIT
-		// times out. So the same number of calls goes into a single batch, as in a group commit.
+		// times out. So only one batch is in flight, as in a group commit. It may be as large as all the
+		// batches of the default case together.
 		b.maxBatchSize, b.maxInFlight = tuning.MaxBatchSize*tuning.MaxBatchesInFlight, 1
 	default:
 		b.maxBatchSize, b.maxInFlight = tuning.MaxBatchSize, tuning.MaxBatchesInFlight
@@ -91,8 +92,8 @@ func (b *batcher) sendNextBatch(underLoad bool) {
 	}
 }
 
-// takeCallsLocked removes one batch's worth of calls from the queue, along with the canceled calls
-// between them.
+// takeCallsLocked removes one batch's worth of calls from the queue. The canceled calls that it comes across
+// are removed too, and do not count toward the batch.
 func (b *batcher) takeCallsLocked() (calls, canceled []*call) {
 	calls = make([]*call, 0, min(len(b.queue), b.maxBatchSize))
 	for len(b.queue) > 0 && len(calls) < b.maxBatchSize {

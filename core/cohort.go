@@ -12,13 +12,15 @@ import (
 //
 // The acquisition has reserved a run of fencing tokens, and each lease gets the next one. The cohort
 // ends when they are used up or its time is over, so that other processes get their turn.
+//
+// The lock passes only to callers with the holder's timing, who overtake any others in the local queue.
 type cohort struct {
 	queue *localQueue
 	timer *time.Timer // guarded by Client.mu
 }
 
-// newCohort must be called with Client.mu held.
-func newCohort(q *localQueue) *cohort {
+// newCohortLocked returns a cohort whose time starts now. Client.mu must be held.
+func newCohortLocked(q *localQueue) *cohort {
 	c := &cohort{queue: q}
 	c.timer = time.AfterFunc(tuning.MaxCohortDuration, c.end)
 	return c
@@ -58,9 +60,9 @@ func (c *cohort) end() {
 func (h *heldLock) passOnLocked(now Instant) bool {
 	previous := h.current
 	hasSpareToken := previous.token < h.lastToken
-	mustKeepOthersOut := now.monotonic.Before(h.holdUntil)
-	longEnough := now.until(h.deadline) >= h.resource.timing.minValidity
-	if h.cohort == nil || h.stopped || !hasSpareToken || mustKeepOthersOut || !longEnough {
+	inMinimumHold := now.monotonic.Before(h.holdUntil)
+	hasMinValidity := now.until(h.deadline) >= h.resource.timing.minValidity
+	if h.cohort == nil || h.stopped || !hasSpareToken || inMinimumHold || !hasMinValidity {
 		return false
 	}
 
@@ -68,7 +70,7 @@ func (h *heldLock) passOnLocked(now Instant) bool {
 	if next == nil {
 		return false
 	}
-	previous.finishLocked(ErrReleased, now) // before the next lease exists
+	previous.finishLocked(ErrReleased, now) // the old holder must see its lease end before the next starts
 	previous.reportEndLocked(observe.Event{Kind: observe.Released})
 	next.ready <- outcome{lease: h.startLeaseLocked(next, previous.token+1, now)}
 	return true

@@ -22,7 +22,7 @@ type delegate struct {
 	cancel  context.CancelFunc
 	running sync.WaitGroup
 
-	ticket int64 // with which the nodes have queued the latest attempt, or 0; guarded by Client.mu
+	ticket int64 // the nodes' ticket for the latest attempt, or 0 if it was not queued; guarded by Client.mu
 }
 
 func (q *localQueue) startDelegateLocked(group *callerGroup, ticket int64) {
@@ -57,8 +57,8 @@ func (d *delegate) run(ticket int64) {
 	}
 }
 
-// giveWay replaces a delegate that is stuck. Its callers start again from the back, because their TTL may be the
-// cause.
+// giveWay replaces a delegate that is stuck, and does nothing for one that was canceled. The group's callers move
+// to the back of the local queue, because their TTL may be too short for the nodes' latency while others are not.
 func (d *delegate) giveWay() {
 	q := d.queue
 	q.resource.client.mu.Lock()
@@ -77,10 +77,10 @@ func (d *delegate) giveWay() {
 //
 // The nodes may be granting those attempts, with replies that are lost or too slow. Each attempt renews the grant,
 // so without the limit this waiter would keep everyone else out for longer than a crashed holder does.
-func (d *delegate) tryUntilStuck() bool {
+func (d *delegate) tryUntilStuck() (delivered bool) {
 	lastRefusal := time.Now()
 	for {
-		acquired, err := d.waiter.Attempt(d.ctx, d.tokens())
+		acquired, err := d.waiter.Attempt(d.ctx, d.tokensToRequest())
 		if err == nil {
 			return d.deliver(acquired)
 		}
@@ -89,7 +89,7 @@ func (d *delegate) tryUntilStuck() bool {
 		}
 		isStuck := time.Since(lastRefusal) > d.group.resource.timing.ttl
 
-		d.blocked(err)
+		d.handleUnsuccessfulAttempt(err)
 		if !d.await() || isStuck {
 			return false
 		}
@@ -120,15 +120,15 @@ func (d *delegate) deliver(acquired Acquired) bool {
 	return true
 }
 
-// tokens returns how many fencing tokens the next attempt should ask for. It is more than one if the lock
-// can then be passed between the callers that are waiting.
-func (d *delegate) tokens() int {
+// tokensToRequest returns how many fencing tokens the next attempt should ask for. It is more than one if the
+// group's callers can then form a cohort.
+func (d *delegate) tokensToRequest() int {
 	q, r := d.queue, d.group.resource
-	canShare := r.spec.Fenced && r.maxHolders() == 1 && !r.timing.isFixed() && !q.key.solo
+	canFormCohort := r.spec.Fenced && r.maxHolders() == 1 && !r.timing.isFixed() && !q.key.solo
 
 	r.client.mu.Lock()
 	defer r.client.mu.Unlock()
-	if canShare && d.group.callers > 1 {
+	if canFormCohort && d.group.callers > 1 {
 		return tuning.MaxCohortSize
 	}
 	return r.Tokens()
@@ -153,17 +153,18 @@ func (d *delegate) takeCaller(acquired Acquired) (*caller, *cohort) {
 		q.reason = nil // the nodes work again
 	}
 	if acquired.Tokens > 1 {
-		q.cohort = newCohort(q)
+		q.cohort = newCohortLocked(q)
 	}
 	q.rebalanceLocked()
 	return c, q.cohort
 }
 
-// blocked records why an attempt was unsuccessful.
+// handleUnsuccessfulAttempt records why an attempt did not get the lock, and fails the callers that should not
+// go on waiting.
 //
 // An outage ends the calls that have not had to wait for the lock yet, so that they fail fast. The others
-// ride it out, unless it is one that no operator can fix.
-func (d *delegate) blocked(reason error) {
+// keep waiting, unless the error is permanent.
+func (d *delegate) handleUnsuccessfulAttempt(reason error) {
 	q := d.queue
 	q.resource.client.mu.Lock()
 	defer q.resource.client.mu.Unlock()
@@ -184,7 +185,7 @@ func (d *delegate) blocked(reason error) {
 		q.failCallersLocked(reason, func(*caller) bool { return true })
 	case failure.Any(reason, func(e *NodeError) bool { return failure.SlotMigrating(e.Err) }):
 		// The cluster is healthy, and will serve the lock again shortly.
-	case errors.Is(reason, errSlowGrant): // the nodes may be fast enough for other TTLs
+	case errors.Is(reason, errSlowGrant): // the grant came too late for this TTL, but may not for others
 		q.failCallersLocked(reason, func(c *caller) bool { return !c.contended && c.group == d.group })
 	default:
 		q.failCallersLocked(reason, func(c *caller) bool { return !c.contended })

@@ -14,19 +14,19 @@ import (
 // cost the servers no more than one.
 //
 // The waiting is done by delegates, which belong to the queue rather than to a caller, as dials do in
-// net/http: when one succeeds, the first caller that asked for the same LockOptions gets the lease. A
-// caller that gives up therefore does not cost the process its position on the servers.
+// net/http: when one succeeds, the first caller with the same timing (the TTL and the other LockOptions) gets
+// the lease. A caller that gives up therefore does not cost the process its position on the servers.
 //
 // Client.mu guards all fields.
 type localQueue struct {
 	key      queueKey
 	resource *Resource // of the first caller; the others differ from it only in their timing
 
-	callers   list.List // of *caller, in arrival order
+	callers   list.List // of *caller, in arrival order except for those that giveWay has moved
 	groups    map[timing]*callerGroup
 	delegates []*delegate // oldest first
 	cohort    *cohort     // while set, callers get the lock from its holder, and there are no delegates
-	reason    error       // why the callers are waiting; nil if the nodes have yet to say
+	reason    error       // why the callers are waiting: ErrNotAcquired, the latest failure, or nil if unknown
 }
 
 // A queueKey identifies one way of holding one lock.
@@ -34,13 +34,13 @@ type queueKey struct {
 	holdersKey string
 	kind       *Kind
 	mode       string
-	solo       bool
+	solo       bool // the callers must not form a cohort; see package solo
 }
 
 // A callerGroup is those callers of a localQueue that have the same timing, so that a lock which was acquired
 // for one of them suits them all. Most queues have a single group.
 type callerGroup struct {
-	resource  *Resource
+	resource  *Resource // has the group's timing
 	callers   int
 	delegates int // at most as many as callers, once the queue has been rebalanced
 }
@@ -62,7 +62,8 @@ type outcome struct {
 	err   error
 }
 
-// wait queues c behind the other callers in this process, and returns when it has the lock.
+// wait queues c behind the other callers in this process, and returns when it has the lock, its context ends or
+// the queue fails it. A caller whose context already carries a lease on the lock may have to skip the queue.
 func (r *Resource) wait(c *caller) (*Lease, error) {
 	switch own := liveLeasesOn(c.ctx, r); {
 	case len(own) > 0 && !hasRoomBeside(r, own):
@@ -112,7 +113,7 @@ func (r *Resource) enqueue(c *caller) (*localQueue, error) {
 		client.queues[key] = q
 	}
 	q.addLocked(c)
-	if q.reason == ErrNotAcquired { // it is stored unwrapped
+	if q.reason == ErrNotAcquired { // markContendedLocked stores it unwrapped
 		q.markContendedLocked()
 	}
 	q.rebalanceLocked()
@@ -133,8 +134,8 @@ func (q *localQueue) leave(c *caller) (*Lease, error) {
 	reason := q.reason
 	client.mu.Unlock()
 
-	// A delegate starts its release before it finishes. A TryLock that follows this call then waits for
-	// that release, instead of being refused because of the delegate.
+	// Wait until the canceled delegates have started their releases, which takes no round trip. A TryLock that
+	// follows this call is then sent after those releases, instead of being refused because of a delegate.
 	for _, d := range canceled {
 		d.running.Wait()
 	}
@@ -195,7 +196,7 @@ func (q *localQueue) moveToBackLocked(group *callerGroup) {
 	}
 }
 
-// frontLocked returns the caller that has waited longest, or nil.
+// frontLocked returns the first caller, or nil.
 func (q *localQueue) frontLocked() *caller {
 	if front := q.callers.Front(); front != nil {
 		return front.Value.(*caller)
@@ -219,7 +220,8 @@ func (q *localQueue) rebalanceLocked() (canceled []*delegate) {
 		demand = 0
 	}
 	for i := 0; len(q.delegates) < demand; i++ {
-		// An ID asks for one TTL only. So if the next caller wants another, a new delegate takes over the position.
+		// A delegate's TTL cannot change. So if one was canceled while callers with another TTL remain, its
+		// replacement presents the same ticket, which keeps the process's position in the nodes' queues.
 		var ticket int64
 		if i < len(canceled) {
 			ticket = canceled[i].ticket
@@ -234,7 +236,8 @@ func (q *localQueue) rebalanceLocked() (canceled []*delegate) {
 	return canceled
 }
 
-// maxHolders returns how many holders of this sort fit into the lock at once.
+// maxHolders returns how many holders with r's Spec fit into the lock at once. Readers have no limit, so for
+// them it returns the most delegates that a queue may have.
 func (r *Resource) maxHolders() int {
 	if r.spec.Weight == 0 {
 		return tuning.MaxWaitersPerLock
@@ -246,6 +249,7 @@ func (r *Resource) maxHolders() int {
 func (q *localQueue) markContendedLocked() {
 	q.reason = ErrNotAcquired
 
+	// New callers join at the back, so stop at the first one that is already marked.
 	events := q.resource.client.events
 	for e := q.callers.Back(); e != nil && !e.Value.(*caller).contended; e = e.Prev() {
 		c := e.Value.(*caller)

@@ -19,7 +19,7 @@ func TestFixedTTLIsNeitherExtendedNorReleased(t *testing.T) {
 		node := fake.NewNode()
 		lease := fake.Lock(t, withTTL(t, newMutex(t, &core.Options{Observer: events.Observe}, node), time.Second))
 
-		want.Equal(t, "end of the lease", awaitEnd(t, lease), 988*ms)
+		want.Equal(t, "end of the lease", awaitEnd(t, lease), 988*ms) // the TTL, less 1% and 2 ms for clock drift
 		want.ErrorIs(t, cause(lease), core.ErrLost, core.ErrExpired)
 		want.Equal(t, "further calls", node.Count("extend")+node.Count("release"), 0)
 		want.Equal(t, "events", events.Summary(observe.Lost, observe.Released), []string{"released: expired"})
@@ -43,7 +43,7 @@ func TestExtend(t *testing.T) {
 		ttl   time.Duration
 		reply fake.Handler
 		fails bool
-		end   time.Duration
+		end   time.Duration // of a lease with a TTL of 10s, for which Extend is called after 1s
 	}{
 		"longer":          {20 * time.Second, fake.After(50*ms, fake.OK), false, 20798 * ms},
 		"shorter":         {time.Second, fake.After(50*ms, fake.OK), false, 1988 * ms},
@@ -77,6 +77,7 @@ func TestLatestExtendDecides(t *testing.T) {
 		want.NoError(t, lease.Extend(t.Context(), time.Second))
 		want.Equal(t, "end of the lease", awaitEnd(t, lease), 988*ms)
 
+		// The arguments after the ID are the TTL, the TTL of the state key, and the version.
 		calls := node.Calls("setttl")
 		want.Equal(t, "first call", calls[0].Args[1:], []string{"60000", "65000", "1"})
 		want.Equal(t, "second call", calls[1].Args[1:], []string{"1000", "6000", "2"})
@@ -100,7 +101,7 @@ func TestLeaseRejectsInvalidDurations(t *testing.T) {
 }
 
 func TestReleaseKeepsTheLockForTheRestOfTheMinimumHold(t *testing.T) {
-	for heldFor, minHold := range map[time.Duration]string{2 * time.Second: "3000", 6 * time.Second: ""} {
+	for heldFor, wantRemaining := range map[time.Duration]string{2 * time.Second: "3000", 6 * time.Second: ""} {
 		fake.Run(t, func(t *testing.T) {
 			node := fake.NewNode()
 			lease := fake.Lock(t, newMutex(t, nil, node))
@@ -109,7 +110,7 @@ func TestReleaseKeepsTheLockForTheRestOfTheMinimumHold(t *testing.T) {
 			want.NoError(t, lease.HoldAtLeast(t.Context(), time.Second)) // does not shorten it
 
 			want.NoError(t, lease.Release(t.Context()))
-			want.Equal(t, "rest of the minimum", node.Last("release").Arg(releaseMinHold), minHold)
+			want.Equal(t, "rest of the minimum", node.Last("release").Arg(releaseMinHold), wantRemaining)
 			want.Equal(t, "extensions", node.Count("extend"), 0)
 		})
 	}

@@ -41,6 +41,7 @@ func TestReleaseSaysWhetherTheTokenWasRead(t *testing.T) {
 		node := fake.NewNode()
 		m := newMutex(t, nil, node)
 		want.NoError(t, fake.Lock(t, m).Release(t.Context()))
+		// The arguments after the ID are TokenRetention in milliseconds, and whether the token was read.
 		want.Equal(t, "arguments", node.Last("release").Args[1:], []string{"5000", "0"})
 
 		lease := fake.Lock(t, m)
@@ -74,6 +75,7 @@ func TestLockThatExpiresDuringItsReleaseIsNoLoss(t *testing.T) {
 	})
 }
 
+// The first copy of the release may have removed the lock, so the refusal of its retransmission proves nothing.
 func TestRepeatedReleaseIsNoLoss(t *testing.T) {
 	for name, firstCopy := range map[string]fake.Handler{"disconnected": fake.Disconnect, "hung": fake.Hang} {
 		fake.Subtest(t, name, func(t *testing.T) {
@@ -156,7 +158,7 @@ func TestReleaseReportsALossEvenIfItsContextHasEnded(t *testing.T) {
 func TestFailedAttemptIsReleasedOnlyIfItMayHaveRun(t *testing.T) {
 	for name, tt := range map[string]struct {
 		replies  []fake.Handler
-		releases []int
+		releases []int // when they are sent, in milliseconds
 	}{
 		"refused":     {[]fake.Handler{fake.Refuse}, nil},
 		"error reply": {[]fake.Handler{fake.Loading}, nil},
@@ -164,7 +166,7 @@ func TestFailedAttemptIsReleasedOnlyIfItMayHaveRun(t *testing.T) {
 		"closed":      {[]fake.Handler{fake.Reply(core.ErrClosed)}, nil},
 		"proxy error": {[]fake.Handler{fake.Error("ERR Connection timed out")}, []int{0}},
 
-		// An unanswered copy may still arrive, so a second release follows.
+		// An unanswered copy of the attempt may still arrive, so the release is repeated for about a second.
 		"no reply":              {[]fake.Handler{fake.Hang}, []int{3000, 3010, 3030, 3070, 3150, 3310, 3630, 4270}},
 		"lost copy and refusal": {[]fake.Handler{fake.Disconnect, fake.Refuse}, []int{0, 10, 30, 70, 150, 310, 630, 1270}},
 	} {
@@ -179,7 +181,7 @@ func TestFailedAttemptIsReleasedOnlyIfItMayHaveRun(t *testing.T) {
 }
 
 func TestTryLockFollowsTheReleaseOfACanceledAttempt(t *testing.T) {
-	for name, canceled := range map[string]func(core.Locker, context.Context) (*core.Lease, error){
+	for name, acquire := range map[string]func(core.Locker, context.Context) (*core.Lease, error){
 		"TryLock": core.Locker.TryLock,
 		"Lock":    core.Locker.Lock,
 	} {
@@ -189,7 +191,7 @@ func TestTryLockFollowsTheReleaseOfACanceledAttempt(t *testing.T) {
 			node.On("release", fake.After(20*ms, fake.OK))
 			m := newMutex(t, nil, node.Basic())
 
-			_, err := canceled(m, fake.Timeout(t, ms))
+			_, err := acquire(m, fake.Timeout(t, ms))
 			want.ErrorIs(t, err, context.DeadlineExceeded)
 			want.NoError(t, tryLockErr(t, m))
 			want.Equal(t, "releases", node.Millis("release"), []int{50}) // it must not overtake the attempt

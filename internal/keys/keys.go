@@ -17,6 +17,7 @@ const numSlots = 16384
 func SiblingPrefix(key string) string {
 	switch {
 	case hashedPart(key) != key:
+		// The key has its own hash tag. The second colon keeps the siblings of "{a}" apart from those of "a".
 		return key + "::"
 	case key != "" && !strings.Contains(key, "}"):
 		return "{" + key + "}:"
