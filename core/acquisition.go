@@ -158,12 +158,12 @@ func (a *Acquisition) acquireArgsLocked(req AcquireRequest) []string {
 	return args
 }
 
+// queueEntryTTL returns how long the nodes keep a queue entry. It has to last until the next poll has arrived.
+func (c *Client) queueEntryTTL() time.Duration { return c.opts.MaxBusyWait + c.opts.Timeout }
+
 // queueEntryLocked returns the acquisition's entry in the format of lua/queue.lua.
 func (a *Acquisition) queueEntryLocked() string {
 	client := a.resource.client
-
-	// The entry has to last until the next poll has arrived.
-	entryTTL := client.opts.MaxBusyWait + client.opts.Timeout
 
 	// The claim window is the time to learn of one's turn and reach the nodes. If that has proved
 	// too short, for whatever reason, it is doubled.
@@ -177,7 +177,7 @@ func (a *Acquisition) queueEntryLocked() string {
 	window = min(window, max(client.opts.Timeout, tuning.MaxBackoff))
 
 	entry := make([]byte, 0, 128)
-	for _, d := range []time.Duration{entryTTL, window, time.Since(a.created)} {
+	for _, d := range []time.Duration{client.queueEntryTTL(), window, time.Since(a.created)} {
 		entry = append(strconv.AppendInt(entry, d.Milliseconds(), 10), ' ')
 	}
 	return string(entry) + a.resource.spec.Mode + " " + client.notifier.channel

@@ -37,10 +37,7 @@ func newBatcher(n *node, pipelined bool) *batcher {
 	case !pipelined:
 		b.maxBatchSize, b.maxInFlight = 1, tuning.MaxSingleCallsInFlight
 	case n.client.opts.MinReplicas > 0:
-		// While a replica is stalled, each batch keeps one of the application's connections until WAIT
-		// times out. So only one batch is in flight, as in a group commit. It may be as large as all the
-		// batches of the default case together.
-		b.maxBatchSize, b.maxInFlight = tuning.MaxBatchSize*tuning.MaxBatchesInFlight, 1
+		b.maxBatchSize, b.maxInFlight = tuning.MaxReplicatedBatchSize, tuning.MaxReplicatedBatchesInFlight
 	default:
 		b.maxBatchSize, b.maxInFlight = tuning.MaxBatchSize, tuning.MaxBatchesInFlight
 	}

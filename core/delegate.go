@@ -22,18 +22,30 @@ type delegate struct {
 	cancel  context.CancelFunc
 	running sync.WaitGroup
 
-	ticket int64 // the nodes' ticket for the latest attempt, or 0 if it was not queued; guarded by Client.mu
+	// Client.mu guards these fields.
+	position     queuePosition
+	hadSlowGrant bool // an attempt has been granted with less than MinValidity left
 }
 
-func (q *localQueue) startDelegateLocked(group *callerGroup, ticket int64) {
-	d := &delegate{queue: q, group: group}
+// A queuePosition is a position in the nodes' queues. The zero value is the back.
+type queuePosition struct {
+	ticket  int64
+	expires time.Time // when the nodes drop the queue entry, unless it is refreshed
+}
+
+func (q *localQueue) startDelegateLocked(group *callerGroup, inherited queuePosition) {
+	if time.Now().After(inherited.expires) {
+		inherited = queuePosition{} // or a process that gets no replies could stay at the front forever
+	}
+
+	d := &delegate{queue: q, group: group, position: inherited}
 	d.ctx, d.cancel = context.WithCancel(context.Background())
 	q.delegates = append(q.delegates, d)
 	group.delegates++
 
 	d.running.Add(1)
 	q.resource.client.userWork.add()
-	go d.run(ticket)
+	go d.run(inherited.ticket)
 }
 
 func (q *localQueue) removeDelegateLocked(d *delegate) {
@@ -41,35 +53,20 @@ func (q *localQueue) removeDelegateLocked(d *delegate) {
 	d.group.delegates--
 }
 
-// run makes attempts until one succeeds, or the delegate is canceled or stuck.
+// run makes attempts until one succeeds or the delegate is canceled.
 func (d *delegate) run(ticket int64) {
 	r := d.group.resource
 	defer r.client.userWork.done()
 	defer d.running.Done()
-	if d.ctx.Err() != nil {
-		return
-	}
 
-	d.waiter = r.spec.Algorithm.NewWaiter(r, ticket)
-	if !d.tryUntilStuck() {
+	for d.ctx.Err() == nil {
+		d.waiter = r.spec.Algorithm.NewWaiter(r, ticket)
+		if d.tryUntilStuck() {
+			return
+		}
 		d.waiter.Leave()
-		d.giveWay()
+		ticket = 0 // a waiter that was stuck starts again from the back
 	}
-}
-
-// giveWay replaces a delegate that is stuck, and does nothing for one that was canceled. The group's callers move
-// to the back of the local queue, because their TTL may be too short for the nodes' latency while others are not.
-func (d *delegate) giveWay() {
-	q := d.queue
-	q.resource.client.mu.Lock()
-	defer q.resource.client.mu.Unlock()
-	if d.ctx.Err() != nil {
-		return
-	}
-
-	q.removeDelegateLocked(d)
-	q.moveToBackLocked(d.group)
-	q.rebalanceLocked()
 }
 
 // tryUntilStuck makes attempts with d.waiter, and returns true once a caller has got the lock. It returns false if
@@ -78,16 +75,22 @@ func (d *delegate) giveWay() {
 // The nodes may be granting those attempts, with replies that are lost or too slow. Each attempt renews the grant,
 // so without the limit this waiter would keep everyone else out for longer than a crashed holder does.
 func (d *delegate) tryUntilStuck() (delivered bool) {
-	lastRefusal := time.Now()
+	var failingSince time.Time // the start of the first in an unbroken run of failed attempts
 	for {
+		if failingSince.IsZero() {
+			failingSince = time.Now()
+		}
 		acquired, err := d.waiter.Attempt(d.ctx, d.tokensToRequest())
 		if err == nil {
 			return d.deliver(acquired)
 		}
+
+		var isStuck bool
 		if errors.Is(err, ErrNotAcquired) {
-			lastRefusal = time.Now()
+			failingSince = time.Time{}
+		} else {
+			isStuck = time.Since(failingSince) > d.group.resource.timing.ttl
 		}
-		isStuck := time.Since(lastRefusal) > d.group.resource.timing.ttl
 
 		d.handleUnsuccessfulAttempt(err)
 		if !d.await() || isStuck {
@@ -173,20 +176,27 @@ func (d *delegate) handleUnsuccessfulAttempt(reason error) {
 	}
 
 	if errors.Is(reason, ErrNotAcquired) {
-		d.ticket = d.waiter.Ticket()
+		d.position = queuePosition{d.waiter.Ticket(), time.Now().Add(q.resource.client.queueEntryTTL())}
 		q.markContendedLocked()
 		d.reportPositionLocked()
 		return
 	}
 
-	d.ticket, q.reason = 0, reason
+	// A slow grant concerns only this group. If it happens twice, the group's TTL is too short for the nodes, and
+	// further attempts would only hold up the other callers.
+	if errors.Is(reason, errSlowGrant) {
+		isRepeated := d.hadSlowGrant
+		d.hadSlowGrant = true
+		q.failCallersLocked(reason, func(c *caller) bool { return c.group == d.group && (isRepeated || !c.contended) })
+		return
+	}
+
+	q.reason = reason
 	switch {
 	case isUnrecoverable(reason) && !failure.Any(reason, (*NodeError).Temporary):
 		q.failCallersLocked(reason, func(*caller) bool { return true })
 	case failure.Any(reason, func(e *NodeError) bool { return failure.SlotMigrating(e.Err) }):
 		// The cluster is healthy, and will serve the lock again shortly.
-	case errors.Is(reason, errSlowGrant): // the grant came too late for this TTL, but may not for others
-		q.failCallersLocked(reason, func(c *caller) bool { return !c.contended && c.group == d.group })
 	default:
 		q.failCallersLocked(reason, func(c *caller) bool { return !c.contended })
 	}

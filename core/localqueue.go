@@ -22,7 +22,7 @@ type localQueue struct {
 	key      queueKey
 	resource *Resource // of the first caller; the others differ from it only in their timing
 
-	callers   list.List // of *caller, in arrival order except for those that giveWay has moved
+	callers   list.List // of *caller, in arrival order
 	groups    map[timing]*callerGroup
 	delegates []*delegate // oldest first
 	cohort    *cohort     // while set, callers get the lock from its holder, and there are no delegates
@@ -184,18 +184,6 @@ func (q *localQueue) findLocked(matches func(*caller) bool) *caller {
 	return nil
 }
 
-// moveToBackLocked puts the callers of group behind all the others.
-func (q *localQueue) moveToBackLocked(group *callerGroup) {
-	for e, moved := q.callers.Front(), 0; moved < group.callers; {
-		c := e.Value.(*caller)
-		e = e.Next()
-		if c.group == group {
-			q.callers.MoveToBack(c.element)
-			moved++
-		}
-	}
-}
-
 // frontLocked returns the first caller, or nil.
 func (q *localQueue) frontLocked() *caller {
 	if front := q.callers.Front(); front != nil {
@@ -222,12 +210,12 @@ func (q *localQueue) rebalanceLocked() (canceled []*delegate) {
 	for i := 0; len(q.delegates) < demand; i++ {
 		// A delegate's TTL cannot change. So if one was canceled while callers with another TTL remain, its
 		// replacement presents the same ticket, which keeps the process's position in the nodes' queues.
-		var ticket int64
+		var inherited queuePosition
 		if i < len(canceled) {
-			ticket = canceled[i].ticket
+			inherited = canceled[i].position
 		}
 		next := q.findLocked(func(c *caller) bool { return c.group.delegates < c.group.callers })
-		q.startDelegateLocked(next.group, ticket)
+		q.startDelegateLocked(next.group, inherited)
 	}
 
 	if client := q.resource.client; q.callers.Len() == 0 && q.cohort == nil && client.queues[q.key] == q {

@@ -102,6 +102,59 @@ func TestLockIsNotPassedToACallerWithOtherOptions(t *testing.T) {
 	}
 }
 
+func TestTicketIsPassedOnUntilItsQueueEntryWouldHaveExpired(t *testing.T) {
+	const ttlArg, ticketArg = 3, 8
+	fake.Run(t, func(t *testing.T) {
+		node := fake.NewNode()
+		node.On("acquire", fake.Queue(7))
+		m := newMutex(t, &core.Options{Timeout: time.Second, MaxBusyWait: time.Second}, node)
+		for i, patience := range []time.Duration{5 * ms, 6 * ms, 3 * time.Second, time.Hour} {
+			fake.Go(fake.Timeout(t, patience), withTTL(t, m, time.Duration(1+i)*time.Minute).Lock)
+		}
+		node.On("acquire", fake.Hang)
+
+		fake.Sleep(10 * ms)
+		want.Equal(t, "TTL of the third caller", node.Last("acquire").Arg(ttlArg), "180000")
+		want.Equal(t, "its ticket", node.Last("acquire").Arg(ticketArg), "7")
+
+		fake.Sleep(3 * time.Second)
+		want.Equal(t, "TTL of the fourth caller", node.Last("acquire").Arg(ttlArg), "240000")
+		want.Equal(t, "its ticket", node.Last("acquire").Arg(ticketArg), "")
+	})
+}
+
+func TestOneFailureDoesNotCostAShortTTLItsPosition(t *testing.T) {
+	fake.Run(t, func(t *testing.T) {
+		node := fake.NewNode()
+		node.On("acquire", fake.Queue(7), fake.Queue(7), fake.Loading, fake.Queue(7))
+		fake.Go(t.Context(), withTTL(t, newMutex(t, nil, node), 10*ms).Lock)
+		fake.Sleep(5 * time.Second)
+		want.Equal(t, "waiters", waitersOn(node), 1)
+	})
+}
+
+func TestWaiterSurvivesOneSlowGrant(t *testing.T) {
+	fake.Run(t, func(t *testing.T) {
+		node := fake.NewNode()
+		node.On("acquire", fake.Queue(1), fake.After(160*ms, grant), grant)
+		fake.Lock(t, withTTL(t, newMutex(t, nil, node), 300*ms))
+		want.Equal(t, "attempts", node.Count("acquire"), 3)
+	})
+}
+
+func TestSlowGrantIsNotReportedToCallersWithAnotherTTL(t *testing.T) {
+	fake.Run(t, func(t *testing.T) {
+		node := fake.NewNode()
+		node.On("acquire", fake.Queue(1), fake.After(160*ms, grant))
+		m := newMutex(t, nil, node)
+		fake.Go(t.Context(), withTTL(t, m, 300*ms).Lock)
+
+		_, err := m.Lock(fake.Timeout(t, 200*ms))
+		want.Equal(t, "attempts, of which the second has been slow", node.Count("acquire"), 3)
+		want.ErrorIs(t, err, context.DeadlineExceeded, core.ErrNotAcquired)
+	})
+}
+
 func TestNextCallerInheritsTheAttemptOfOneThatGivesUp(t *testing.T) {
 	fake.Run(t, func(t *testing.T) {
 		node := fake.NewNode()

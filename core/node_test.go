@@ -6,11 +6,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strconv"
 	"testing"
 	"time"
 
 	"github.com/redlatch/redlatch/core"
 	"github.com/redlatch/redlatch/internal/fake"
+	"github.com/redlatch/redlatch/internal/tuning"
 	"github.com/redlatch/redlatch/internal/want"
 	"github.com/redlatch/redlatch/redlock"
 )
@@ -142,7 +144,7 @@ func TestMissingReplicasFailOnlyTheCallsThatNeedThem(t *testing.T) {
 		m := redlock.NewMutex(client, "m")
 		lease := fake.Lock(t, m)
 		node.On("acquire", fake.After(10*ms, grant))
-		fake.Go(t.Context(), redlock.NewMutex(client, "slow").TryLock) // the next calls queue behind it
+		tryLockMany(t, client, "slow", tuning.MaxReplicatedBatchesInFlight) // the next calls queue behind these
 
 		node.SetReplicas(0)
 		acquire := fake.Go(t.Context(), redlock.NewMutex(client, "other").TryLock)
@@ -156,18 +158,37 @@ func TestMissingReplicasFailOnlyTheCallsThatNeedThem(t *testing.T) {
 	})
 }
 
-func TestOnlyOneBatchWaitsForReplicasAtATime(t *testing.T) {
+func TestOnlyTwoBatchesWaitForReplicasAtATime(t *testing.T) {
 	fake.Run(t, func(t *testing.T) {
 		node := fake.NewNode()
 		node.SetReplicas(1)
 		node.On("acquire", fake.After(10*ms, grant))
-		calls := tryLockMany(t, fake.NewClient(t, &core.Options{MinReplicas: 1}, node), "m", 201)
-		want.Equal(t, "calls in flight", node.Count("acquire"), 1)
+		calls := tryLockMany(t, fake.NewClient(t, &core.Options{MinReplicas: 1}, node), "m", 102)
+		want.Equal(t, "calls in flight", node.Count("acquire"), 2)
 
 		for _, call := range calls {
 			call.Lease(t)
 		}
-		want.Equal(t, "size of the second batch", node.Last("acquire").BatchSize, 200)
+		want.Equal(t, "size of the third batch", node.Last("acquire").BatchSize, 100)
+	})
+}
+
+func TestOneDeadConnectionCostsNoOtherLeaseWithMinReplicas(t *testing.T) {
+	fake.Run(t, func(t *testing.T) {
+		node := fake.NewNode()
+		node.SetReplicas(1)
+		node.On("acquire", fake.After(ms, grant))
+		node.On("extend", fake.Hang, fake.After(20*ms, fake.OK))
+		client := fake.NewClient(t, &core.Options{MinReplicas: 1, Expiry: time.Second}, node)
+		var leases []*core.Lease
+		for i := range 20 {
+			leases = append(leases, fake.Lock(t, redlock.NewMutex(client, strconv.Itoa(i))))
+		}
+
+		fake.Sleep(5 * time.Second)
+		for _, lease := range leases[1:] {
+			want.NoError(t, cause(lease))
+		}
 	})
 }
 

@@ -13,7 +13,13 @@ const (
 	MaxBatchSize       = 32
 	MaxBatchesInFlight = 8
 
-	// MaxSingleCallsInFlight is the same bound for calls that cannot be batched. A pool of ten
+	// MaxReplicatedBatchSize and MaxReplicatedBatchesInFlight replace those bounds if Options.MinReplicas
+	// is set. While a replica is stalled, each batch keeps one of the application's connections until WAIT
+	// times out, so the same calls go into fewer batches. With only one, a dead connection would stop the lane.
+	MaxReplicatedBatchSize       = MaxBatchSize * MaxBatchesInFlight / MaxReplicatedBatchesInFlight
+	MaxReplicatedBatchesInFlight = 2
+
+	// MaxSingleCallsInFlight bounds the calls that cannot be batched. A pool of ten
 	// connections, 200 ms away, completes this many calls within the default timeout.
 	MaxSingleCallsInFlight = 128
 

@@ -259,8 +259,8 @@ var mutants = []mutant{
 	{
 		rule: "A waiter that cannot use its grant lets others through.",
 		file: "core/delegate.go",
-		from: "time.Since(lastRefusal) > d.group.resource.timing.ttl",
-		to:   "time.Since(lastRefusal) > maxDuration",
+		from: "time.Since(failingSince) > d.group.resource.timing.ttl",
+		to:   "time.Since(failingSince) > maxDuration",
 		test: "tests/virtual/TestWaiterThatCannotUseItsGrantLetsOthersThrough",
 	},
 	{
@@ -556,30 +556,30 @@ var mutants = []mutant{
 	{
 		rule: "A process keeps its position when the next caller has another TTL.",
 		file: "core/localqueue.go",
-		from: "ticket = canceled[i].ticket",
-		to:   "ticket = 0",
+		from: "inherited = canceled[i].position",
+		to:   "inherited = queuePosition{}",
 		test: "tests/virtual/TestProcessKeepsItsPositionForACallerWithAnotherTTL",
 	},
 	{
 		rule: "A TTL that is too short for the nodes fails no caller with another TTL.",
 		file: "core/delegate.go",
-		from: " && c.group == d.group",
+		from: "c.group == d.group && ",
 		to:   "",
 		test: "tests/virtual/TestTTLThatIsTooShortAffectsNoOtherCaller",
 	},
 	{
 		rule: "A caller whose TTL is too short for the nodes lets the rest of its process through.",
 		file: "core/delegate.go",
-		from: "q.moveToBackLocked(d.group)",
+		from: "d.hadSlowGrant = true",
 		to:   "",
 		test: "tests/virtual/TestTTLThatIsTooShortAffectsNoOtherCaller",
 	},
 	{
-		rule: "A stalled replica ties up only one connection per lane.",
+		rule: "A stalled replica ties up only two connections per lane.",
 		file: "core/batcher.go",
 		from: "n.client.opts.MinReplicas > 0",
 		to:   "false",
-		test: "core/TestOnlyOneBatchWaitsForReplicasAtATime",
+		test: "core/TestOnlyTwoBatchesWaitForReplicasAtATime",
 	},
 	{
 		rule: "A lock with a fixed TTL is not extended.",

@@ -14,6 +14,7 @@ import (
 	"github.com/redlatch/redlatch"
 	"github.com/redlatch/redlatch/adapters/goredis"
 	"github.com/redlatch/redlatch/conformance/redistest"
+	"github.com/redlatch/redlatch/internal/tuning"
 )
 
 // withMinReplicas returns options that require n replicas, and extend leases often.
@@ -101,10 +102,10 @@ func TestStalledReplicaLeavesConnectionsForTheApplication(t *testing.T) {
 		return refused.Load() >= 2*numCallers
 	})
 
-	// One batch of grants and one of extensions. On a busy machine, each may be retransmitted.
+	// Two batches of grants and two of extensions. On a busy machine, some may be retransmitted.
 	t.Logf("WAIT blocked up to %d connections", mostBlocked)
-	if mostBlocked == 0 || mostBlocked > 4 {
-		t.Error("want 1 to 4")
+	if mostBlocked == 0 || mostBlocked >= tuning.MaxBatchesInFlight {
+		t.Errorf("want at least 1, and fewer than %d", tuning.MaxBatchesInFlight)
 	}
 }
 

@@ -136,17 +136,17 @@ func TestTTLThatIsTooShortAffectsNoOtherCaller(t *testing.T) {
 		w.wantMessage(short.result(time.Second), "less than MinValidity")
 		w.release(long.granted(2 * time.Second))
 	})
-	runNamed(t, "busy lock", 1, func(w *world) {
-		lease, p := w.lock(w.newProcess().mutex()), w.newProcess()
+	runKinds(t, []kind{mutex, permit}, func(w *world, k kind) {
+		lease, p := w.lock(k.lock(w.newProcess())), w.newProcessWith(rarelyPolls)
 		p.setRoundTrip(roundTrip)
-		short, long := w.wait(w.withTTL(p.mutex(), tooShort)), w.wait(p.mutex())
-		defer short.cancel()
-		time.Sleep(time.Second)
+		short, long := w.wait(w.withTTL(k.lock(p), tooShort)), w.wait(k.lock(p))
+		time.Sleep(2 * time.Second)
+		w.wantWaiting(short, long)
 
 		w.release(lease)
-		w.release(long.granted(5 * time.Second))
-		w.wantWaiting(short)
-	})
+		w.wantMessage(short.result(time.Second), "less than MinValidity")
+		w.release(long.granted(time.Second))
+	}, 1, 3)
 }
 
 func TestFixedTTLEndsTheLeaseJustBeforeTheLock(t *testing.T) {
