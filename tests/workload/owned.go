@@ -55,9 +55,15 @@ func (w *worker) useOwnedLock(ctx context.Context) {
 
 // acquire reports whether the worker has got the lock. Like a real client, it repeats a call whose outcome is unknown.
 func (o *ownership) acquire(ctx context.Context) bool {
-	var record owned.Record
-	var err error
-	o.withRandomTimeout(ctx, func(ctx context.Context) { record, err = o.callAcquire(ctx) })
+	firstCtx := ctx
+	if !o.phase.Load().NodesWork && o.uses(Timeouts, 2) {
+		// The scale varies, so that the call is sometimes interrupted during its commit whatever the latency.
+		var cancel context.CancelFunc
+		firstCtx, cancel = context.WithTimeout(ctx, o.upTo(o.config.Options.Expiry/200>>o.rng.IntN(8)))
+		defer cancel()
+	}
+
+	record, err := o.callAcquire(firstCtx)
 	if err != nil && !errors.Is(err, redlatch.ErrNotAcquired) {
 		record, err = o.callAcquire(ctx)
 	}
@@ -79,10 +85,9 @@ func (o *ownership) acquire(ctx context.Context) bool {
 }
 
 func (o *ownership) callAcquire(ctx context.Context) (owned.Record, error) {
-	a, p := o.acquisition, o.acquisition.lock.provider
-	c := o.newCall(ctx, "owned Acquire "+a.Name, p)
+	lock, c := o.throughPeer(ctx, "Acquire")
 	ttl := o.between(o.config.Options.Expiry/4, o.config.MaxTTL())
-	record, err := owned.New(p.Client(), a.lock.Name()).Acquire(ctx, o.name, ttl, []byte(o.data))
+	record, err := lock.Acquire(ctx, o.name, ttl, []byte(o.data))
 	c.checkError(err, redlatch.ErrNotAcquired, redlatch.ErrLost)
 
 	var held *owned.HeldError
