@@ -23,19 +23,21 @@ type delegate struct {
 	running sync.WaitGroup
 
 	// Client.mu guards these fields.
-	position     queuePosition
-	hadSlowGrant bool // an attempt has been granted with less than MinValidity left
+	position     queuePosition // as of the last attempt that was queued; a replacement inherits it
+	hadSlowGrant bool          // some attempt, however long ago, was granted with less than MinValidity left
 }
 
-// A queuePosition is a position in the nodes' queues. The zero value is the back.
+// A queuePosition is the ticket that orders a waiter in the nodes' queues. The zero value joins at the back.
 type queuePosition struct {
 	ticket  int64
 	expires time.Time // when the nodes drop the queue entry, unless it is refreshed
 }
 
 func (q *localQueue) startDelegateLocked(group *callerGroup, inherited queuePosition) {
+	// If tickets did not expire, a process that gets no replies could stay at the front forever, by passing
+	// its ticket from one delegate to the next.
 	if time.Now().After(inherited.expires) {
-		inherited = queuePosition{} // or a process that gets no replies could stay at the front forever
+		inherited = queuePosition{}
 	}
 
 	d := &delegate{queue: q, group: group, position: inherited}
@@ -75,7 +77,9 @@ func (d *delegate) run(ticket int64) {
 // The nodes may be granting those attempts, with replies that are lost or too slow. Each attempt renews the grant,
 // so without the limit this waiter would keep everyone else out for longer than a crashed holder does.
 func (d *delegate) tryUntilStuck() (delivered bool) {
-	var failingSince time.Time // the start of the first in an unbroken run of failed attempts
+	// failingSince is the start of the first attempt since the nodes last replied that the lock is taken. That
+	// reply does not count as a failure.
+	var failingSince time.Time
 	for {
 		if failingSince.IsZero() {
 			failingSince = time.Now()
@@ -205,8 +209,8 @@ func (d *delegate) handleUnsuccessfulAttempt(reason error) {
 // reportPositionLocked emits an event if the caller at the front of the queue has moved in the nodes' queues.
 func (d *delegate) reportPositionLocked() {
 	c, position := d.queue.frontLocked(), d.waiter.Position()
-	if d == d.queue.delegates[0] && position > 0 && position != c.position {
-		c.position = position
+	if d == d.queue.delegates[0] && position > 0 && position != c.reportedPosition {
+		c.reportedPosition = position
 		d.emitLocked(observe.Event{Kind: observe.Moved, Position: position})
 	}
 }

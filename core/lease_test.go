@@ -176,13 +176,13 @@ func TestZeroLeaseConfig(t *testing.T) {
 
 func TestLeaseConfigIsUsed(t *testing.T) {
 	fake.Run(t, func(t *testing.T) {
-		var requests []func()
+		var requestFuncs []func() // one for each call of Listen; calling it requests a release
 		lease, _ := core.NewLease(t.Context(), core.LeaseConfig{
 			Lock:    newMutex(t, nil, fake.NewNode()),
 			Token:   7,
 			Permit:  3,
 			Confirm: func(context.Context) error { return errWork },
-			Listen:  func(request func()) { requests = append(requests, request) },
+			Listen:  func(request func()) { requestFuncs = append(requestFuncs, request) },
 		})
 		want.Equal(t, "Name", lease.Name(), "m")
 		want.Equal(t, "Token", lease.Token(), 7)
@@ -190,13 +190,15 @@ func TestLeaseConfigIsUsed(t *testing.T) {
 		want.ErrorIs(t, lease.Confirm(t.Context()), errWork)
 
 		lease.ReleaseRequested()
-		requests[0]()
-		requests[0]()
+		requestFuncs[0]()
+		requestFuncs[0]()
 		want.Equal(t, "requested", fake.IsClosed(lease.ReleaseRequested()), true)
-		want.Equal(t, "calls of Listen", len(requests), 1)
+		want.Equal(t, "calls of Listen", len(requestFuncs), 1)
 	})
 }
 
+// A custom lease is not ended by the time that ValidUntil returns. The function has to end it, as it does here,
+// so Release must call the function.
 func TestReleaseChecksTheDeadlineOfACustomLease(t *testing.T) {
 	var end context.CancelCauseFunc
 	lease, end := core.NewLease(t.Context(), core.LeaseConfig{ValidUntil: func() time.Time {

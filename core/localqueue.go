@@ -10,8 +10,8 @@ import (
 	"github.com/redlatch/redlatch/observe"
 )
 
-// A localQueue holds the goroutines of this process that wait for one lock, so that a thousand of them
-// cost the servers no more than one.
+// A localQueue holds the goroutines of this process that wait for one lock, so that the servers see only as
+// many waiters as could hold it at once: one for a mutex, and never more than tuning.MaxWaitersPerLock.
 //
 // The waiting is done by delegates, which belong to the queue rather than to a caller, as dials do in
 // net/http: when one succeeds, the first caller with the same timing (the TTL and the other LockOptions) gets
@@ -20,7 +20,7 @@ import (
 // Client.mu guards all fields.
 type localQueue struct {
 	key      queueKey
-	resource *Resource // of the first caller; the others differ from it only in their timing
+	resource *Resource // of the caller that created the queue; the others' differ only in their timing
 
 	callers   list.List // of *caller, in arrival order
 	groups    map[timing]*callerGroup
@@ -45,16 +45,16 @@ type callerGroup struct {
 	delegates int // at most as many as callers, once the queue has been rebalanced
 }
 
-// queuedCaller is the state of a caller in a localQueue. Client.mu guards it until the caller has been
+// queuedCaller is the part of a caller that its localQueue uses. Client.mu guards it until the caller has been
 // removed from the queue.
 type queuedCaller struct {
 	element *list.Element // nil once the caller has been removed; then ready receives its outcome
 	ready   chan outcome
 	group   *callerGroup
 
-	contended    bool      // the call has had to wait for another holder or waiter
-	waitingSince time.Time // when the Waiting event was emitted; zero if it was not
-	position     int       // in the last Moved event
+	contended        bool      // the call has had to wait for another holder or waiter
+	waitingSince     time.Time // when the Waiting event was emitted; zero if it was not
+	reportedPosition int       // the Position of the last Moved event
 }
 
 type outcome struct {
@@ -63,7 +63,10 @@ type outcome struct {
 }
 
 // wait queues c behind the other callers in this process, and returns when it has the lock, its context ends or
-// the queue fails it. A caller whose context already carries a lease on the lock may have to skip the queue.
+// the queue fails it.
+//
+// If c's context already carries a lease on the lock, c could end up waiting for itself. So it fails with
+// ErrDeadlock if the lock has no room for both, and skips the queue if it is a reader (a Weight of 0).
 func (r *Resource) wait(c *caller) (*Lease, error) {
 	switch own := liveLeasesOn(c.ctx, r); {
 	case len(own) > 0 && !hasRoomBeside(r, own):

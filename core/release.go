@@ -20,8 +20,8 @@ type ReleaseRequest struct {
 // Release removes the acquisition from each node, whether it is holding or queued there. It must be
 // called exactly once.
 //
-// A reply is OK if the node had the acquisition as a holder, or may have had. It is the outcome of the
-// first try. After a failure, Release keeps retrying in the background until the lock has expired.
+// The channel receives the outcome of the first try on each node. That is OK if the acquisition was, or may
+// have been, a holder there. After a failure, Release keeps retrying in the background until the lock has expired.
 func (a *Acquisition) Release(req ReleaseRequest) <-chan Reply {
 	a.Stop()
 
@@ -58,7 +58,7 @@ type release struct {
 	replies     chan<- Reply
 
 	strayAcquire bool          // a copy of an Acquire call may still reach the node
-	tried        chan struct{} // belongs to pendingReleases
+	tried        chan struct{} // closed after the first try; created on demand, under pendingReleases.mu
 }
 
 // start sends the first try. No Acquire call to the node is in flight any more.
@@ -138,8 +138,8 @@ func (r *release) retry(failed bool) {
 	}
 }
 
-// retryUntilConfirmed returns false if it gives up, because the lock must have expired by then or the
-// client is closing. Closing cuts the wait for the last try short.
+// retryUntilConfirmed repeats the release until the node replies, and reports whether it did. It gives up once
+// the lock must have expired, or after an unrecoverable error. If the client closes, it makes one last try at once.
 func (r *release) retryUntilConfirmed() bool {
 	a, client := r.acquisition, r.node.client
 	a.mu.Lock()
@@ -160,7 +160,7 @@ func (r *release) retryUntilConfirmed() bool {
 }
 
 // pendingReleases tracks, for each lock, the latest release on one node whose first try has not
-// completed. Calls complete roughly in order, so that release stands for the earlier ones.
+// completed. Calls complete roughly in order, so it is enough to wait for the latest.
 type pendingReleases struct {
 	mu     sync.Mutex
 	latest map[string]*release // by the lock's first key

@@ -47,18 +47,18 @@ var (
 	//go:embed lua/undo.lua
 	undoLua string
 
-	mutex = redlock.MutexSpec().Kind
-	spec  = func() core.Spec {
+	mutexKind = redlock.MutexSpec().Kind
+	spec      = func() core.Spec {
 		s := redlock.MutexSpec()
-		s.Kind = mutex.With(recordLua + undoLua)
+		s.Kind = mutexKind.With(recordLua + undoLua)
 		s.Mode, s.ModeInID, s.ExtraKey = "owned", true, "owner"
 		return s
 	}()
 
-	commitScript = mutex.Script(recordLua + commitLua)
-	readScript   = mutex.Script(recordLua + readLua)
-	renewScript  = mutex.Script(recordLua + renewLua)
-	removeScript = mutex.Script(recordLua + removeLua)
+	commitScript = mutexKind.Script(recordLua + commitLua)
+	readScript   = mutexKind.Script(recordLua + readLua)
+	renewScript  = mutexKind.Script(recordLua + renewLua)
+	removeScript = mutexKind.Script(recordLua + removeLua)
 )
 
 // The limits on the size of an owner and of a lock's data, in bytes.
@@ -129,8 +129,9 @@ func New(client *core.Client, name string) *Lock {
 // Name returns the name that the lock was created with.
 func (l *Lock) Name() string { return l.resource.Name() }
 
-// Acquire acquires the lock for owner, for ttl, and stores data with it. It does not wait, and takes two round
-// trips. If the lock is held, even by the same owner, the error wraps a [*HeldError].
+// Acquire acquires the lock for owner, for ttl, and stores data with it. It does not wait for another holder,
+// and takes two round trips if the lock is free. If the lock is held, even by the same owner, the error wraps a
+// [*HeldError].
 func (l *Lock) Acquire(ctx context.Context, owner string, ttl time.Duration, data []byte) (Record, error) {
 	if err := errors.Join(l.checkOwner(owner), l.checkTTL(ttl), l.checkData(data)); err != nil {
 		return Record{}, err
@@ -143,7 +144,7 @@ func (l *Lock) Acquire(ctx context.Context, owner string, ttl time.Duration, dat
 			return record, err
 		}
 
-		// The holder may have left since, or may not have stored its record yet.
+		// Find out who holds the lock. If the holder has left since, or has not stored its record yet, try again.
 		holder, err := l.readConfirmed(ctx)
 		if err != nil {
 			return Record{}, err
@@ -165,7 +166,9 @@ func (l *Lock) Acquire(ctx context.Context, owner string, ttl time.Duration, dat
 }
 
 // confirm makes it safe to rely on a lock that an earlier call has acquired, and reports whether id still holds it.
-// That call may have failed. It would then release the lock, unless it has been renewed; see lua/undo.lua.
+//
+// If the earlier call failed, its release may still be in flight. That release spares a lock that has been renewed
+// (see lua/undo.lua), so confirm renews the lock without changing its TTL.
 func (l *Lock) confirm(ctx context.Context, id string) (isHeld bool, err error) {
 	const shortestTTL, noVersion = "1", "" // without a version, a renewal keeps a TTL that is longer
 	args := []string{id, shortestTTL, shortestTTL, noVersion}
@@ -177,7 +180,7 @@ func (l *Lock) confirm(ctx context.Context, id string) (isHeld bool, err error) 
 }
 
 // tryAcquire acquires the mutex for a short time, and then commits the record and the full TTL. If this
-// process dies in between, or a request arrives late, the lock is thus not blocked for long without an owner.
+// process dies in between, or a request arrives late, the mutex is held without an owner, but soon expires.
 func (l *Lock) tryAcquire(ctx context.Context, owner string, ttl time.Duration, data []byte) (Record, error) {
 	opts := l.client.Options()
 	provisional, err := l.resource.With(core.LockOptions{TTL: min(ttl, 3*opts.Timeout)})
@@ -294,7 +297,8 @@ func (l *Lock) remove(ctx context.Context, id string) error {
 	return err
 }
 
-// write runs a script that replies OK or REFUSED, and returns nil if a majority replied OK.
+// write runs a script that replies OK or REFUSED, and returns nil if a majority replied OK. If the refusals rule
+// that out, the error wraps ErrNotLocked.
 func (l *Lock) write(ctx context.Context, req core.RunRequest) error {
 	results, err := l.resource.Run(ctx, req)
 	if err != nil {

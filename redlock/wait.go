@@ -36,17 +36,19 @@ func (w *waiter) Attempt(ctx context.Context, tokens int) (acquired core.Acquire
 func (w *waiter) Await(ctx context.Context) (notified bool) {
 	// The queues agree on the order only if a waiter has the same ticket in all of them. It takes the
 	// highest that it was offered, which puts it behind every waiter in the queues of the nodes that replied.
-	// That misses a waiter that holds some of those nodes and is queued only on slower ones. Waiting for their
-	// offers would make every hand-over as slow as the slowest node.
+	//
+	// It can still get ahead of an earlier waiter that is in none of those queues, because that waiter holds
+	// those nodes and is queued only on slower ones. Waiting for the slower nodes would prevent this, but would
+	// make every hand-over as slow as the slowest node.
 	if w.ticket == 0 {
 		var unanimous bool
 		if w.ticket, unanimous = highestTicket(w.votes); !unanimous {
-			return false // present it at once
+			return false // attempt again at once, so that every node gets this ticket
 		}
 	}
 
-	// Waiters that each hold a minority would block each other forever. Releasing the nodes lets each
-	// of them pass the lock to the lowest ticket.
+	// Waiters that each hold a minority would block each other forever. Once they release their nodes,
+	// each node passes the lock to the lowest ticket.
 	held := w.acquisition.GrantedNodes()
 	if w.minority.expired(len(held) > 0, w.roundTrip) {
 		w.relinquish(ctx, held)
@@ -68,7 +70,8 @@ func (w *waiter) relinquish(ctx context.Context, held []int) {
 		w.ticket = 0
 	}
 
-	// The new acquisition joins the queues first, so that the waiter does not lose its turn.
+	// The new acquisition joins the queues first, so that the waiter does not lose its turn. Only the nodes
+	// that are about to be released need to have replied.
 	votes := newTally(w.resource, w.acquisition.Acquire(core.AcquireRequest{Wait: true, Ticket: w.ticket}))
 	_ = votes.countDuringGrace(ctx, func() bool {
 		held = slices.DeleteFunc(held, votes.hasReplied)
@@ -124,7 +127,7 @@ func nextExpiry(votes *tally) (soonest time.Duration) {
 // normal, since a release reaches the nodes one by one.
 type minorityTimer struct {
 	deadline time.Time // zero while the waiter holds no node
-	expiries int
+	timeouts int       // how often the deadline has passed; each time lengthens the next delay
 }
 
 // expired records whether the waiter holds a minority after a round that took roundTrip, and reports
@@ -134,10 +137,10 @@ func (m *minorityTimer) expired(holdsMinority bool, roundTrip time.Duration) boo
 	case !holdsMinority:
 		m.deadline = time.Time{}
 	case m.deadline.IsZero():
-		m.deadline = time.Now().Add(backoff.Delay(2*roundTrip, m.expiries))
+		m.deadline = time.Now().Add(backoff.Delay(2*roundTrip, m.timeouts))
 	case !time.Now().Before(m.deadline):
 		m.deadline = time.Time{}
-		m.expiries++
+		m.timeouts++
 		return true
 	}
 	return false

@@ -1,7 +1,8 @@
 -- renew.lua: sets the TTL of an owned lock. It never acquires the mutex.
 --
 -- A delayed request for a short TTL must not undo a later request for a long one. So the TTL may get shorter
--- only if it has not been changed since the caller read the record on this node.
+-- only if the record still has the version that the caller read on this node. Every run increments the
+-- version, which also protects the lock from undo.lua.
 --
 -- Replies OK, or REFUSED if id does not hold the mutex.
 
