@@ -75,7 +75,7 @@ func (d *delegate) run(ticket int64) {
 // the delegate is canceled, or if the attempts have been failing for as long as the lock's TTL.
 //
 // The nodes may be granting those attempts, with replies that are lost or too slow. Each attempt renews the grant,
-// so without the limit this waiter would keep everyone else out for longer than a crashed holder does.
+// so without the limit this waiter would keep the other waiters out for longer than a crashed holder does.
 func (d *delegate) tryUntilStuck() (delivered bool) {
 	// failingSince is the start of the first attempt since the nodes last replied that the lock is taken. That
 	// reply does not count as a failure.

@@ -133,6 +133,23 @@ func TestOneFailureDoesNotCostAShortTTLItsPosition(t *testing.T) {
 	})
 }
 
+func TestStuckWaiterGivesUpItsInheritedTicket(t *testing.T) {
+	const ticketArg = 8
+	fake.Run(t, func(t *testing.T) {
+		node := fake.NewNode()
+		node.On("acquire", fake.Queue(7))
+		m := newMutex(t, nil, node)
+		fake.Go(fake.Timeout(t, 5*ms), m.Lock)
+		fake.Go(t.Context(), withTTL(t, m, time.Second).Lock)
+		node.On("acquire", fake.Loading)
+
+		fake.Sleep(10 * ms)
+		want.Equal(t, "ticket after the takeover", node.Last("acquire").Arg(ticketArg), "7")
+		fake.Sleep(5 * time.Second)
+		want.Equal(t, "ticket after a TTL of failures", node.Last("acquire").Arg(ticketArg), "")
+	})
+}
+
 func TestWaiterSurvivesOneSlowGrant(t *testing.T) {
 	fake.Run(t, func(t *testing.T) {
 		node := fake.NewNode()

@@ -38,6 +38,8 @@ var (
 	recordLua string
 	//go:embed lua/commit.lua
 	commitLua string
+	//go:embed lua/confirm.lua
+	confirmLua string
 	//go:embed lua/read.lua
 	readLua string
 	//go:embed lua/renew.lua
@@ -55,10 +57,11 @@ var (
 		return s
 	}()
 
-	commitScript = mutexKind.Script(recordLua + commitLua)
-	readScript   = mutexKind.Script(recordLua + readLua)
-	renewScript  = mutexKind.Script(recordLua + renewLua)
-	removeScript = mutexKind.Script(recordLua + removeLua)
+	commitScript  = mutexKind.Script(recordLua + commitLua)
+	confirmScript = mutexKind.Script(recordLua + confirmLua)
+	readScript    = mutexKind.Script(recordLua + readLua)
+	renewScript   = mutexKind.Script(recordLua + renewLua)
+	removeScript  = mutexKind.Script(recordLua + removeLua)
 )
 
 // The limits on the size of an owner and of a lock's data, in bytes.
@@ -91,8 +94,8 @@ type HeldError struct {
 
 	// SameOwner reports that Acquire found the lock held by the owner that it was called with, for example
 	// because an earlier call's reply was lost. The caller may rely on that lock until Holder.ValidUntil, even
-	// if the earlier call returned an error, unless the owner has since called Release or Renew without getting
-	// a result. SameOwner is false if an operator has revoked the lock.
+	// if the earlier call returned an error, unless a request from Release or Renew is still in flight.
+	// SameOwner is false if an operator has revoked the lock.
 	SameOwner bool
 }
 
@@ -153,10 +156,14 @@ func (l *Lock) Acquire(ctx context.Context, owner string, ttl time.Duration, dat
 		refusal := &HeldError{Holder: holder.Record}
 		isFinal := holder.isSettled()
 		if holder.Owner == owner {
-			if refusal.SameOwner, err = l.confirm(ctx, holder.id); err != nil {
+			switch validUntil, err := l.confirm(ctx, holder.id); {
+			case err == nil:
+				refusal.SameOwner, refusal.Holder.ValidUntil = true, validUntil
+			case errors.Is(err, ErrNotLocked):
+				isFinal = false
+			default:
 				return Record{}, err
 			}
-			isFinal = refusal.SameOwner
 		}
 		if isFinal || attempt == tuning.SplitVoteRetries {
 			return Record{}, l.resource.Wrap(refusal)
@@ -165,18 +172,18 @@ func (l *Lock) Acquire(ctx context.Context, owner string, ttl time.Duration, dat
 	}
 }
 
-// confirm makes it safe to rely on a lock that an earlier call has acquired, and reports whether id still holds it.
-//
-// If the earlier call failed, its release may still be in flight. That release spares a lock that has been renewed
-// (see lua/undo.lua), so confirm renews the lock without changing its TTL.
-func (l *Lock) confirm(ctx context.Context, id string) (isHeld bool, err error) {
-	const shortestTTL, noVersion = "1", "" // without a version, a renewal keeps a TTL that is longer
-	args := []string{id, shortestTTL, shortestTTL, noVersion}
-	err = l.write(ctx, core.RunRequest{Script: renewScript, Args: args, Replicate: true})
-	if errors.Is(err, ErrNotLocked) {
-		return false, nil
+// confirm makes it safe to rely on a lock that an earlier call has acquired. If that call failed, its release may
+// still be in flight. The error wraps ErrNotLocked if id no longer holds the lock.
+func (l *Lock) confirm(ctx context.Context, id string) (validUntil time.Time, err error) {
+	start := time.Now()
+	millisLeft, err := l.write(ctx, core.RunRequest{Script: confirmScript, Args: []string{id}, Replicate: true})
+	if err != nil {
+		return time.Time{}, err
 	}
-	return err == nil, err
+
+	// Only the nodes that have confirmed count, because the release may still clear the others.
+	slices.Sort(millisLeft)
+	return expiry(start, millisLeft[len(millisLeft)-l.resource.Quorum()]), nil
 }
 
 // tryAcquire acquires the mutex for a short time, and then commits the record and the full TTL. If this
@@ -198,7 +205,7 @@ func (l *Lock) tryAcquire(ctx context.Context, owner string, ttl time.Duration, 
 
 	stateTTL := ttl + opts.TokenRetention
 	args := []string{id, millis(ttl), millis(stateTTL), owner, string(data), strconv.FormatInt(acquired.Token, 10)}
-	err = l.write(ctx, core.RunRequest{Script: commitScript, Args: args, Replicate: true})
+	_, err = l.write(ctx, core.RunRequest{Script: commitScript, Args: args, Replicate: true})
 	validUntil := start.Add(core.Validity(ttl))
 	record := Record{Owner: owner, Data: slices.Clone(data), Token: acquired.Token, ValidUntil: validUntil}
 	if errors.Is(err, ErrNotLocked) || (err == nil && !time.Now().Before(record.ValidUntil)) {
@@ -228,7 +235,7 @@ func (l *Lock) Renew(ctx context.Context, owner string, ttl time.Duration) (Reco
 	holder.ValidUntil = time.Now().Add(core.Validity(ttl))
 	args := []string{holder.id, millis(ttl), millis(ttl + l.client.Options().TokenRetention)}
 	request := core.RunRequest{Script: renewScript, Args: args, NodeArgs: holder.versions, Replicate: true}
-	if err := l.write(ctx, request); err != nil {
+	if _, err := l.write(ctx, request); err != nil {
 		return Record{}, err
 	}
 	return holder.Record, nil
@@ -297,31 +304,30 @@ func (l *Lock) remove(ctx context.Context, id string) error {
 	return err
 }
 
-// write runs a script that replies OK or REFUSED, and returns nil if a majority replied OK. If the refusals rule
-// that out, the error wraps ErrNotLocked.
-func (l *Lock) write(ctx context.Context, req core.RunRequest) error {
+// write runs a script that replies with a positive number or REFUSED. If a majority of the nodes accepts it, write
+// returns their replies. If the refusals rule that out, the error wraps ErrNotLocked.
+func (l *Lock) write(ctx context.Context, req core.RunRequest) (accepted []int64, err error) {
 	results, err := l.resource.Run(ctx, req)
 	if err != nil {
-		return err
+		return nil, err
 	}
 
-	confirmed := 0
 	var failures []error
 	for _, result := range results {
 		if result.Err != nil {
 			failures = append(failures, result.Err)
-		} else if result.Value == any(int64(core.OK)) {
-			confirmed++
+		} else if reply, _ := result.Value.(int64); reply > 0 {
+			accepted = append(accepted, reply)
 		}
 	}
 
 	switch quorum := l.resource.Quorum(); {
-	case confirmed >= quorum:
-		return nil
-	case confirmed+len(failures) >= quorum:
-		return l.resource.Wrap(failure.Join(failures...))
+	case len(accepted) >= quorum:
+		return accepted, nil
+	case len(accepted)+len(failures) >= quorum:
+		return nil, l.resource.Wrap(failure.Join(failures...))
 	default:
-		return l.resource.Wrap(ErrNotLocked)
+		return nil, l.resource.Wrap(ErrNotLocked)
 	}
 }
 

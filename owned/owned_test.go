@@ -137,6 +137,7 @@ func TestRefusedAcquireDescribesTheHolder(t *testing.T) {
 		fake.Subtest(t, name, func(t *testing.T) {
 			lock, nodes := newLock(t, tt.read)
 			nodes[0].On("acquire", fake.Refuse)
+			nodes[0].On("confirm", fake.Reply(1000))
 			_, err := lock.Acquire(t.Context(), "alice", time.Second, nil)
 
 			want.ErrorIs(t, err, core.ErrNotAcquired)
@@ -145,6 +146,22 @@ func TestRefusedAcquireDescribesTheHolder(t *testing.T) {
 			want.Equal(t, "attempts", nodes[0].Count("acquire"), tt.attempts)
 		})
 	}
+}
+
+func TestSameOwnerNeedsReplicas(t *testing.T) {
+	fake.Run(t, func(t *testing.T) {
+		node := fake.NewNode()
+		node.On("acquire", fake.Refuse)
+		node.On("read", heldByAlice)
+		node.On("confirm", fake.Reply(1000))
+		lock := owned.New(fake.NewClient(t, &core.Options{MinReplicas: 1}, node), "m")
+
+		_, err := lock.Acquire(t.Context(), "alice", time.Second, nil)
+		want.ErrorContains(t, err, "NOREPLICAS")
+		node.SetReplicas(1)
+		_, err = lock.Acquire(t.Context(), "alice", time.Second, nil)
+		want.ErrorContains(t, err, "same owner")
+	})
 }
 
 func TestGetReturnsTheHolderOfAMajority(t *testing.T) {

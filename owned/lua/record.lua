@@ -6,7 +6,7 @@
 --   owner    chosen by the caller
 --   data     chosen by the caller
 --   token    the fencing token
---   version  counts the renewals on this node
+--   version  counts the renewals and confirmations on this node
 
 local recordKey = KEYS[#KEYS]
 

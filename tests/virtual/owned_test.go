@@ -256,6 +256,27 @@ func TestFailedAcquireDoesNotReleaseALockThatARetryReliesOn(t *testing.T) {
 	})
 }
 
+// The failed call's commit reaches nodes 0 and 1 late, so they keep the lock longer than node 2. But its release
+// clears node 0 before the retry can confirm it there.
+func TestSameOwnerIsValidOnlyAsLongAsTheNodesThatConfirmed(t *testing.T) {
+	const ttl = 10 * time.Second
+	run(t, 3, func(w *world) {
+		p, retry, start := w.newProcess(), w.newProcess(), time.Now()
+		p.conns[0].inject("commit", always, delayRequest(2*time.Second))
+		p.conns[1].inject("commit", always, delayRequest(2*time.Second))
+		p.inject("release", always, delayRequest(2500*ms))
+		w.wantMessage(errorOf(p.owned().Acquire(w.withTimeout(100*ms), "alice", ttl, nil)), "deadline exceeded")
+		time.Sleep(2100 * ms)
+
+		retry.conns[0].inject("confirm", always, delayRequest(time.Second))
+		var held *owned.HeldError
+		if err := errorOf(retry.owned().Acquire(w.ctx, "alice", ttl, nil)); !errors.As(err, &held) || !held.SameOwner {
+			w.Fatalf("got the error %v, want SameOwner", err)
+		}
+		wantBetween(w, "ValidUntil", held.Holder.ValidUntil.Sub(start), ttl-200*ms, ttl)
+	})
+}
+
 func TestFailedAcquireIsUndoneIfNoRetryReliesOnIt(t *testing.T) {
 	runOn1And3(t, func(w *world) {
 		w.failAfterCommit(time.Second)
@@ -270,7 +291,7 @@ func TestRetryAcquiresALockThatIsUndoneWhileItLooks(t *testing.T) {
 	runOn1And3(t, func(w *world) {
 		w.failAfterCommit(100 * ms)
 		p := w.newProcess()
-		p.inject("renew", once, delayRequest(150*ms))
+		p.inject("confirm", once, delayRequest(150*ms))
 		w.wantOwner(w.own(p, "alice", time.Minute))
 	})
 }
