@@ -20,14 +20,14 @@ func TestCloseEndsLeasesAndWaitingCalls(t *testing.T) {
 		lease := w.lock(k.lock(p))
 		own, other := w.wait(k.rival(p)), w.wait(k.rival(w.newProcessWith(rarelyPolls)))
 
-		wantBetween(w, "the time that Close took", timed(func() { w.wantError(p.Close()) }), 0, promptly)
+		wantBetween(w, "the time that Close took", timed(func() { w.wantNoError(p.Close()) }), 0, promptly)
 		w.wantEnded(lease, redlatch.ErrReleased, redlatch.ErrClosed)
 		w.wantError(own.result(atOnce), redlatch.ErrClosed)
 		w.release(other.granted(promptly))
 
 		before := p.calls(anyScript)
-		w.wantError(lease.Release(w.ctx))
-		w.wantError(p.Close())
+		w.wantNoError(lease.Release(w.ctx))
+		w.wantNoError(p.Close())
 		w.wantError(w.tryLockError(k.lock(p)), redlatch.ErrClosed)
 		w.wantError(w.wait(k.lock(p)).result(atOnce), redlatch.ErrClosed)
 		wantEqual(w, "calls after Close", p.calls(anyScript), before)
@@ -90,8 +90,8 @@ func TestCloseKeepsTheLockUntilDosFunctionReturns(t *testing.T) {
 			next := w.wait(w.newProcess().mutex())
 
 			start := time.Now()
-			w.wantError(p.Close())
-			w.wantError(job.result(atOnce))
+			w.wantNoError(p.Close())
+			w.wantNoError(job.result(atOnce))
 			w.release(next.granted(promptly))
 			wantBetween(w, "the next holder's wait", next.returnedAt.Sub(start), time.Second, time.Second+promptly)
 		})
@@ -105,9 +105,9 @@ func TestCloseDoesNotReleaseTheLockOfAFunctionThatIgnoresIt(t *testing.T) {
 			return redlatch.Do(w.ctx, p.mutex(), func(context.Context) error { time.Sleep(cadence); return nil })
 		})
 
-		wantEqual(w, "the time that Close took", timed(func() { w.wantError(p.Close()) }), timeout)
+		wantEqual(w, "the time that Close took", timed(func() { w.wantNoError(p.Close()) }), timeout)
 		w.wantBusy(w.newProcess().mutex())
-		w.wantError(job.result(cadence))
+		w.wantNoError(job.result(cadence))
 		w.wantFree(w.newProcess().mutex())
 	})
 }
@@ -141,7 +141,7 @@ func TestShutdownWaitsForLeasesAndRefusesNewOnes(t *testing.T) {
 		w.wantWaiting(shutdown)
 
 		w.release(lease)
-		w.wantError(shutdown.result(atOnce))
+		w.wantNoError(shutdown.result(atOnce))
 		w.wantNoKeys()
 	})
 }
@@ -166,7 +166,7 @@ func TestCloseSucceedsBesideAHungNode(t *testing.T) {
 		w.lock(p.mutex())
 		w.nodes[1].Pause()
 
-		wantBetween(w, "the time that Close took", timed(func() { w.wantError(p.Close()) }), 0, timeout)
+		wantBetween(w, "the time that Close took", timed(func() { w.wantNoError(p.Close()) }), 0, timeout)
 		w.wantFree(w.newProcess().mutex())
 	})
 }
@@ -176,7 +176,7 @@ func TestCloseWaitsForAStuckObserverAtMostUntilTimeout(t *testing.T) {
 		p := w.newProcessWith(redlatch.Options{Observer: func(observe.Event) { <-w.ctx.Done() }})
 		w.wantFree(p.mutex())
 		w.wantFree(p.mutex())
-		wantBetween(w, "the time that Close took", timed(func() { w.wantError(p.Close()) }), 0, timeout)
+		wantBetween(w, "the time that Close took", timed(func() { w.wantNoError(p.Close()) }), 0, timeout)
 	})
 }
 

@@ -101,8 +101,8 @@ func TestUndecidedRoundDoesNotWaitForAHungNode(t *testing.T) {
 
 		took := timed(func() {
 			_, err := admin.Inspect(w.ctx, p.mutex())
-			w.wantError(err)
-			w.wantError(lease.Release(w.ctx))
+			w.wantNoError(err)
+			w.wantNoError(lease.Release(w.ctx))
 		})
 		wantBetween(w, "the time for two rounds", took, promptly, 2*promptly)
 	})
@@ -284,7 +284,7 @@ func (w *world) holdWithWaiter(first, second redlatch.Locker) (*redlatch.Lease, 
 	w.Helper()
 	blocker := w.lock(w.newProcess().mutex())
 	holder, next := w.wait(first), w.wait(second)
-	w.wantError(blocker.Release(w.ctx))
+	w.wantNoError(blocker.Release(w.ctx))
 	return holder.granted(promptly), next
 }
 
@@ -376,7 +376,7 @@ func (w *world) grantsWithTimeouts(duration, hold, limit time.Duration, lockers 
 			}
 			grants.Add(1)
 			time.Sleep(hold)
-			w.wantError(lease.Release(w.ctx))
+			w.wantNoError(lease.Release(w.ctx))
 		}
 	})
 	return int(grants.Load())

@@ -304,7 +304,7 @@ func TestReleaseWaitsForStalledNodesUntilTimeout(t *testing.T) {
 		lease := w.lock(w.with(p.mutex(), redlatch.LockOptions{Expiry: 2 * time.Second}))
 		w.eachNode((*node).Pause)
 		time.AfterFunc(time.Second, func() { w.eachNode((*node).Resume) })
-		took := timed(func() { w.wantError(lease.Release(w.ctx)) })
+		took := timed(func() { w.wantNoError(lease.Release(w.ctx)) })
 		wantBetween(w, "the time for a release during a brief stall", took, time.Second, time.Second+promptly)
 
 		lease = w.lock(p.mutex())

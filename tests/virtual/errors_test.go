@@ -165,12 +165,12 @@ func TestPingReportsWhetherLocksWork(t *testing.T) {
 	for name, trouble := range map[string]sim.Fault{"full": sim.OutOfMemory, "read-only": sim.NodeDemoted} {
 		runNamed(t, name, 3, func(w *world) {
 			p := w.newProcess()
-			concurrently(5, func(int) { w.wantError(p.Ping(w.ctx)) })
+			concurrently(5, func(int) { w.wantNoError(p.Ping(w.ctx)) })
 			time.Sleep(promptly)
 			w.wantNoKeys()
 
 			w.nodes[0].StartRejecting(trouble)
-			w.wantError(p.Ping(w.ctx))
+			w.wantNoError(p.Ping(w.ctx))
 			w.nodes[1].StartRejecting(trouble)
 			w.wantError(p.Ping(w.ctx), errNode)
 

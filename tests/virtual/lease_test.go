@@ -31,7 +31,7 @@ func TestValidityCountsFromBeforeTheRequest(t *testing.T) {
 		wantEqual(w, "validity after an extension", lease.ValidUntil().Sub(start), cadence+validity)
 
 		start = time.Now()
-		w.wantError(lease.Confirm(w.ctx))
+		w.wantNoError(lease.Confirm(w.ctx))
 		wantEqual(w, "validity after Confirm", lease.ValidUntil().Sub(start), validity)
 	})
 }
@@ -50,7 +50,7 @@ func TestValidityCountsFromTheOldestRequestOfTheMajority(t *testing.T) {
 
 		p.conns[1].inject("extend", once, dropRequest)
 		start = time.Now()
-		w.wantError(lease.Confirm(w.ctx))
+		w.wantNoError(lease.Confirm(w.ctx))
 		wantEqual(w, "validity after Confirm", lease.ValidUntil().Sub(start), validity)
 	})
 }
@@ -221,7 +221,7 @@ func TestContextsEndBeforeTheNextGoroutineGetsTheLock(t *testing.T) {
 		var previous []context.Context
 		concurrently(8, func(int) {
 			for range 50 {
-				w.wantError(redlatch.Do(w.ctx, w.refereed(p.mutex()), func(ctx context.Context) error {
+				w.wantNoError(redlatch.Do(w.ctx, w.refereed(p.mutex()), func(ctx context.Context) error {
 					for _, earlier := range previous {
 						w.wantError(context.Cause(earlier), redlatch.ErrReleased)
 					}
@@ -345,7 +345,7 @@ func TestReleaseDoesNotWaitForAnExtension(t *testing.T) {
 		go func() { confirmed.Store(lease.Confirm(w.ctx)) }()
 		time.Sleep(promptly)
 
-		took := timed(func() { w.wantError(lease.Release(w.ctx)) })
+		took := timed(func() { w.wantNoError(lease.Release(w.ctx)) })
 		wantBetween(w, "the time that Release took", took, 0, promptly)
 		wantBetween(w, "validity", time.Until(lease.ValidUntil()), -promptly, 0)
 
@@ -434,13 +434,13 @@ func TestConcurrentConfirmsDelayNeitherEachOtherNorTheRelease(t *testing.T) {
 	const callers = 20
 	runOn1And3(t, func(w *world) {
 		lease := w.lock(w.newProcess().mutex())
-		took := timed(func() { concurrently(callers, func(int) { w.wantError(lease.Confirm(w.ctx)) }) })
+		took := timed(func() { concurrently(callers, func(int) { w.wantNoError(lease.Confirm(w.ctx)) }) })
 		wantBetween(w, "the time for all calls", took, 0, promptly)
 
 		took = timed(func() {
 			concurrently(callers, func(i int) {
 				if i == callers/2 {
-					w.wantError(lease.Release(w.ctx))
+					w.wantNoError(lease.Release(w.ctx))
 				} else if err := lease.Confirm(w.ctx); err != nil {
 					w.wantError(err, redlatch.ErrReleased)
 				}

@@ -54,7 +54,7 @@ func TestLockAllInOppositeOrdersDoesNotDeadlock(t *testing.T) {
 			for range 10 {
 				lease := w.lockAll(processes[i].mutexes(orders[i]...)...)
 				time.Sleep(promptly)
-				w.wantError(lease.Release(w.ctx))
+				w.wantNoError(lease.Release(w.ctx))
 			}
 		})
 	})

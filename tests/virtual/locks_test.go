@@ -217,7 +217,7 @@ func (w *world) tryLockError(l redlatch.Locker) error {
 func (w *world) release(leases ...*redlatch.Lease) {
 	w.Helper()
 	for _, lease := range leases {
-		w.wantError(lease.Release(w.ctx))
+		w.wantNoError(lease.Release(w.ctx))
 	}
 	time.Sleep(promptly)
 }
@@ -340,7 +340,7 @@ func (w *world) wantServedInOrder(queue []*waiter, limit time.Duration) {
 		lease := wt.granted(limit)
 		time.Sleep(promptly)
 		w.wantWaiting(queue[i+1:]...)
-		w.wantError(lease.Release(w.ctx))
+		w.wantNoError(lease.Release(w.ctx))
 	}
 	time.Sleep(promptly)
 }
@@ -373,7 +373,7 @@ func (w *world) contend(duration, hold time.Duration, lockers ...redlatch.Locker
 			grants[i]++
 			total.Add(1)
 			time.Sleep(hold)
-			w.wantError(lease.Release(w.ctx))
+			w.wantNoError(lease.Release(w.ctx))
 		}
 	})
 	return contest{grants, int(total.Load()), slices.Max(longestWaits)}

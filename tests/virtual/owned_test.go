@@ -303,7 +303,7 @@ func TestDelayedCallsDoNotUndoALaterRenewal(t *testing.T) {
 		p.inject("renew", once, delayRequest(100*ms))
 		short := w.inBackground(func() error { return errorOf(p.owned().Renew(w.ctx, "alice", time.Second)) })
 		w.check(errorOf(other.owned().Renew(w.ctx, "alice", time.Minute)))
-		w.wantError(short.result(time.Second))
+		w.wantNoError(short.result(time.Second))
 
 		w.replay(p.sentCalls(anyScript))
 		time.Sleep(time.Minute - time.Second)

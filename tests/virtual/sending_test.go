@@ -77,7 +77,7 @@ func TestConcurrentCallsShareBatchesButNotOutcomes(t *testing.T) {
 	})
 }
 
-// The harness's own connections hide NOSCRIPT, so this test uses the simulated ones.
+// A conn always sends EVAL, so its node never replies NOSCRIPT. This test uses the conn's underlying link instead.
 func TestScriptsAreSentAgainAfterTheNodeForgetsThem(t *testing.T) {
 	for name, adapt := range map[string]func(*conn) core.Scripter{
 		"full adapter":  func(c *conn) core.Scripter { return c.link },
@@ -93,7 +93,8 @@ func TestScriptsAreSentAgainAfterTheNodeForgetsThem(t *testing.T) {
 				concurrently(len(leases), func(i int) {
 					l := []redlatch.Locker{p.Mutex(fmt.Sprint(i)), p.reader()}[i%2]
 					leases[i], _ = l.TryLock(w.ctx)
-					wantEqual(w, "the lease has a token", leases[i] != nil && leases[i].Token() > 0, i%2 == 0)
+					isMutex := i%2 == 0 // read locks have no token
+					wantEqual(w, "the lease has a token", leases[i] != nil && leases[i].Token() > 0, isMutex)
 				})
 				w.releaseEach(leases)
 				w.nodes[0].restartEmpty()
@@ -102,7 +103,8 @@ func TestScriptsAreSentAgainAfterTheNodeForgetsThem(t *testing.T) {
 	}
 }
 
-// The last calls wait in the process for much longer than Timeout, which is not the node's fault.
+// The last calls of the burst wait for much longer than Timeout before they are sent. That must not count as the
+// node timing out.
 func TestBurstToADistantNodeSucceeds(t *testing.T) {
 	skipIfShort(t)
 	for _, tt := range []struct {
@@ -128,7 +130,7 @@ func TestBurstToADistantNodeSucceeds(t *testing.T) {
 	}
 }
 
-func TestBurstAndStallDoNotCostLeases(t *testing.T) {
+func TestLeasesSurviveABurstDuringAStall(t *testing.T) {
 	skipIfShort(t)
 	runAdapters(t, 1, func(w *world, adapt adapter) {
 		p := w.newProcessOn(adapt, redlatch.Options{Expiry: 9 * time.Second})
@@ -227,7 +229,7 @@ func TestExhaustedPoolIsRetriedUntilTimeout(t *testing.T) {
 
 		p.inject("acquire", always, failWith(core.ErrPoolExhausted))
 		w.wantError(w.tryLockError(p.mutex()), errNode, redlatch.ErrTimeout, core.ErrPoolExhausted)
-		wantEqual(w, "releases", p.calls("release"), 2) // the attempt never reached the node
+		wantEqual(w, "releases", p.calls("release"), 2) // one for each wantFree, and none for the attempt that was never sent
 	})
 }
 
@@ -237,7 +239,7 @@ func TestShortExpiryWorksWithADistantNode(t *testing.T) {
 		p.setRoundTrip(500 * ms)
 		lease := w.tryLock(k.lock(p))
 
-		p.inject("extend", once, delayRequest(time.Second)) // for a new connection
+		p.inject("extend", once, delayRequest(time.Second)) // as if the client had to open a new connection
 		time.Sleep(20 * time.Second)
 		w.release(lease)
 	}, 1, 3)
@@ -252,8 +254,8 @@ func TestFailedMinorityDelaysNothing(t *testing.T) {
 				took := timed(func() {
 					lease, err := k.lock(p).Lock(w.ctx)
 					w.check(err)
-					w.wantError(lease.Confirm(w.ctx))
-					w.wantError(lease.Release(w.ctx))
+					w.wantNoError(lease.Confirm(w.ctx))
+					w.wantNoError(lease.Release(w.ctx))
 				})
 				wantBetween(w, "the time for three calls", took, 0, promptly)
 			}, 3)
@@ -273,12 +275,13 @@ func TestHungShardDoesNotAffectTheOthers(t *testing.T) {
 				return []core.Scripter{adapt(cluster)}
 			}, redlatch.Options{Expiry: 6 * time.Second})
 
-			// There are enough locks on the hung shard to fill every slot.
+			// There are enough locks on the hung shard to reach the limit on calls in flight.
 			onHung, onHealthy := cluster.namesOn(0, 2*tuning.MaxSingleCallsInFlight), cluster.namesOn(1, 40)
 			doomed := w.lockEach(p, onHung[:tuning.MaxSingleCallsInFlight+10])
 			healthy := w.lockEach(p, onHealthy[:20])
 			p.conns[0].link.Cut(true)
 
+			// The hash tag puts each of these new locks on the hung shard too.
 			for _, name := range onHung {
 				go p.Mutex(name + "{" + name + "}").TryLock(w.ctx) // it cannot succeed
 			}
@@ -295,7 +298,7 @@ func TestHungShardDoesNotAffectTheOthers(t *testing.T) {
 
 // The client keeps sending to a dead primary until it is asked to look up its servers again.
 func TestLeaseSurvivesAFailoverThatTheClientMisses(t *testing.T) {
-	for name, stale := range map[string]fault{"refused": failWith(errRefused), "silent": dropRequest} {
+	for name, deadPrimary := range map[string]fault{"refused": failWith(errRefused), "silent": dropRequest} {
 		runNamed(t, name, 1, func(w *world) {
 			cluster := &redisCluster{}
 			p := w.newProcessOn(func(conns []*conn) []core.Scripter {
@@ -307,7 +310,7 @@ func TestLeaseSurvivesAFailoverThatTheClientMisses(t *testing.T) {
 
 			p.inject(anyScript, always, func(b batch) ([]any, error) {
 				if cluster.refreshes.Load() == 0 {
-					return stale(b)
+					return deadPrimary(b)
 				}
 				return b.send()
 			})
@@ -317,8 +320,9 @@ func TestLeaseSurvivesAFailoverThatTheClientMisses(t *testing.T) {
 	}
 }
 
-// Brief locks come faster than the distant node's pool can serve them. The lease needs that node once another fails.
-func TestBriefLocksDoNotKeepALeaseFromADistantNode(t *testing.T) {
+// Short-lived locks are acquired faster than the distant node's pool can serve them. A lease that is acquired
+// meanwhile must still reach that node, because it needs it for a majority once another node fails.
+func TestLeaseReachesADistantNodeUnderLoad(t *testing.T) {
 	skipIfShort(t)
 	runAdapters(t, 3, func(w *world, adapt adapter) {
 		p := w.newProcessOn(adapt, redlatch.Options{})

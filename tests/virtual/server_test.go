@@ -326,7 +326,7 @@ func TestOtherWritesWaitForReplicasToo(t *testing.T) {
 		// A refusal or a release that a failover forgets does no harm.
 		w.wantBusy(p.mutex())
 		w.release(lease)
-		w.wantError(lock.Release(w.ctx, "alice"))
+		w.wantNoError(lock.Release(w.ctx, "alice"))
 	})
 }
 

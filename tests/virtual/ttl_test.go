@@ -47,13 +47,13 @@ func TestWaitersWithDifferentTTLsShareOneSubscriptionAndTheBatches(t *testing.T)
 		time.AfterFunc(time.Second, func() {
 			wantEqual(w, "subscriptions", w.nodes[0].Subscriptions(), 1)
 			wantBetween(w, "calls per round trip", p.calls(anyScript)/p.conns[0].roundTrips(), 4, waiters)
-			concurrently(waiters, func(i int) { w.wantError(held[i].Release(w.ctx)) })
+			concurrently(waiters, func(i int) { w.wantNoError(held[i].Release(w.ctx)) })
 		})
 		took := timed(func() {
 			concurrently(waiters, func(i int) {
 				ttl := time.Second + time.Duration(i)*100*ms
 				_, err := w.withTTL(p.Mutex(names[i]), ttl).Lock(w.ctx)
-				w.wantError(err)
+				w.wantNoError(err)
 				wantBetween(w, "the TTL", w.nodes[0].ttl(names[i]), ttl-5*promptly, ttl)
 			})
 		})
@@ -267,7 +267,7 @@ func TestDelayedShorteningDoesNotUndoALaterExtension(t *testing.T) {
 		p.inject("setttl", once, delayRequest(100*ms))
 		shortening := w.inBackground(func() error { return lease.Extend(w.ctx, time.Second) })
 		w.check(lease.Extend(w.ctx, time.Minute))
-		w.wantError(shortening.result(time.Second))
+		w.wantNoError(shortening.result(time.Second))
 
 		w.replay(p.conns[0].sentCalls("setttl")[:1])
 		time.Sleep(time.Minute - 2*time.Second)
@@ -284,7 +284,7 @@ func TestDelayedShorteningDoesNotUndoAMinimumHoldTime(t *testing.T) {
 		p.inject("setttl", once, delayRequest(100*ms))
 		shortening := w.inBackground(func() error { return lease.Extend(w.ctx, time.Second) })
 		w.check(lease.HoldAtLeast(w.ctx, time.Minute))
-		w.wantError(shortening.result(time.Second))
+		w.wantNoError(shortening.result(time.Second))
 
 		p.kill()
 		time.Sleep(time.Minute - 2*time.Second)

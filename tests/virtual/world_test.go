@@ -271,6 +271,12 @@ func (w *world) wantError(err error, want ...error) {
 	}
 }
 
+// wantNoError checks that err is nil. Unlike check, it lets the test continue.
+func (w *world) wantNoError(err error) {
+	w.Helper()
+	w.wantError(err)
+}
+
 // wantMessage checks that err's message contains each of the phrases.
 func (w *world) wantMessage(err error, phrases ...string) {
 	w.Helper()
