@@ -8,18 +8,19 @@ type State struct {
 	Name string `json:"name"`
 	Type string `json:"type"` // "mutex", "rw" or "semaphore"
 
-	// Held reports whether any holder has a quorum. A semaphore may still have free permits.
+	// Held reports whether any holder has a quorum, even one that is Revoked or Released. A semaphore that is
+	// held may still have free permits.
 	Held bool `json:"held"`
 
-	Holders []Holder `json:"holders"`         // on any node, those with the most nodes first
-	Waiters []Waiter `json:"waiters"`         // in the order of their arrival
-	Limit   int      `json:"limit,omitempty"` // the limit under which a semaphore's latest permit was granted
+	Holders []Holder `json:"holders"`         // includes those without a quorum; sorted by Nodes, highest first
+	Waiters []Waiter `json:"waiters"`         // those that are Notified first, then in order of arrival
+	Limit   int      `json:"limit,omitempty"` // a semaphore's limit, according to the client that acquired it last
 
 	Nodes int   `json:"nodes"` // how many nodes replied; at least a majority
 	Err   error `json:"-"`     // the failures of the other nodes, or nil
 }
 
-// A Holder is an ID that has the lock on at least one node.
+// A Holder is an ID that holds the lock on at least one node.
 type Holder struct {
 	ID      string `json:"id"`                // as stored on the nodes; pass it to [Revoke]
 	Label   string `json:"label,omitempty"`   // the holder's Options.Label
@@ -31,19 +32,20 @@ type Holder struct {
 	Revoked  bool `json:"revoked,omitempty"`
 	Released bool `json:"released,omitempty"`
 
-	Permits int `json:"permits,omitempty"` // how many of a semaphore's permits it has
+	Permits int `json:"permits,omitempty"` // how many of a semaphore's permits it holds
 	Slot    int `json:"slot"`              // its slot in a semaphore, or -1
 
-	// Token is the fencing token of a mutex's or writer's holder. While goroutines of one process pass the
-	// lock to each other, it is the highest that any of their leases can have.
+	// Token is the holder's fencing token, for a mutex or a write lock. A process may reserve a range of tokens
+	// to pass the lock between its goroutines. Token is then the end of that range, and the current lease's
+	// token may be lower.
 	Token int64     `json:"token,omitempty"`
 	Since time.Time `json:"since,omitzero"` // when Token was issued; zero if there is none
-	Until time.Time `json:"until,omitzero"` // when it expires unless it is extended; zero if it never does
+	Until time.Time `json:"until,omitzero"` // when the lock expires unless it is extended; zero if it never does
 
-	Nodes int `json:"nodes"` // how many nodes have it
+	Nodes int `json:"nodes"` // on how many nodes it holds the lock
 
-	// HasQuorum reports that a majority of the nodes has it, or may have if some did not reply. Otherwise it
-	// is an attempt in progress, or a leftover on a node that missed its release.
+	// HasQuorum reports whether Nodes, plus the nodes that did not reply, make a majority. A holder without a
+	// quorum is an attempt in progress, or a leftover on a node that missed its release.
 	HasQuorum bool `json:"has_quorum"`
 }
 

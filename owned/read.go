@@ -12,13 +12,16 @@ import (
 	"github.com/redlatch/redlatch/internal/replies"
 )
 
-// A holder is an ID that has the mutex on at least one node. The zero value stands for a free lock.
+// A holder is an ID that holds the mutex on at least one node. The zero value stands for a free lock.
+//
+// Acquire takes the mutex first, and then stores a record of the owner and data under another key (see
+// lua/record.lua). A node can therefore have the ID without its record.
 type holder struct {
 	Record
 	id       string
 	expiries []time.Time // one for each node that has the ID; zero for a key without a TTL
 	records  int         // how many of those nodes also have its record
-	versions []string    // of the record, by node index; empty for a node that did not report one
+	versions []string    // the record's version on each node, by index; empty if the node reported none
 }
 
 // A snapshot is what the nodes have reported about a lock. A node that has missed a release keeps the old holder
@@ -63,6 +66,7 @@ func (l *Lock) read(ctx context.Context) (*snapshot, error) {
 		}
 	}
 
+	// With the latest expiry first, a holder is valid until the last one that it needs for a majority.
 	for _, h := range s.holders {
 		slices.SortFunc(h.expiries, func(a, b time.Time) int { return b.Compare(a) })
 		h.ValidUntil = h.expiries[min(len(h.expiries), l.resource.Quorum())-1]
@@ -70,6 +74,8 @@ func (l *Lock) read(ctx context.Context) (*snapshot, error) {
 	return s, nil
 }
 
+// expiry converts a node's remaining TTL to a local time, less the allowance for clock drift. It returns the
+// zero time for a key without a TTL.
 func expiry(start time.Time, millisLeft int64) time.Time {
 	if millisLeft < 0 {
 		return time.Time{}
@@ -77,8 +83,8 @@ func expiry(start time.Time, millisLeft int64) time.Time {
 	return start.Add(core.Validity(time.Duration(millisLeft) * time.Millisecond))
 }
 
-// undecided returns the error for a question that only the nodes that failed could settle.
-func (s *snapshot) undecided() error { return s.lock.resource.Wrap(failure.Join(s.failures...)) }
+// nodeErrors returns the failures of the nodes as one error, for when the holder is unknown without their replies.
+func (s *snapshot) nodeErrors() error { return s.lock.resource.Wrap(failure.Join(s.failures...)) }
 
 // possibleHolder returns the holder that has a majority of the nodes, or that may have one because some failed.
 // That is enough to renew or release it, because those writes check the ID again.
@@ -88,25 +94,30 @@ func (s *snapshot) possibleHolder() (possible holder, err error) {
 			continue
 		}
 		if possible.id != "" {
-			return holder{}, s.undecided()
+			return holder{}, s.nodeErrors() // either of the two may have the majority
 		}
 		possible = *h
 	}
 	return possible, nil
 }
 
-// confirmedHolder returns only what a majority of the nodes has reported, because callers act on it.
+// confirmedHolder returns the holder that a majority of the nodes has reported, or the zero holder if the lock is
+// free. The owner, data and token are set only if a majority also has the record, because callers act on them.
 func (s *snapshot) confirmedHolder() (holder, error) {
 	h, err := s.possibleHolder()
 	if err != nil || h.id == "" {
 		return holder{}, err
 	}
 
-	switch quorum := s.lock.resource.Quorum(); {
+	quorum := s.lock.resource.Quorum()
+	idIsConfirmed := len(h.expiries) >= quorum
+	recordMayHaveQuorum := h.records+len(s.failures) >= quorum
+
+	switch {
 	case h.records >= quorum:
 		return h, nil
-	case len(h.expiries) < quorum, h.records+len(s.failures) >= quorum:
-		return holder{}, s.undecided()
+	case !idIsConfirmed, recordMayHaveQuorum:
+		return holder{}, s.nodeErrors()
 	default: // an ordinary mutex, or an Acquire that has not finished
 		h.Record = Record{ValidUntil: h.ValidUntil}
 		return h, nil
@@ -116,7 +127,8 @@ func (s *snapshot) confirmedHolder() (holder, error) {
 // isSettled reports whether the lock has a holder that is not in the middle of Acquire.
 func (h holder) isSettled() bool {
 	parts, _ := ids.Parse(h.id)
-	return h.id != "" && (h.Owner != "" || parts.Mode != spec.Mode)
+	isOrdinaryMutex := parts.Mode != spec.Mode // it will never have a record
+	return h.id != "" && (h.Owner != "" || isOrdinaryMutex)
 }
 
 // readConfirmed returns the lock's confirmed holder, or the zero holder if it is free.
@@ -128,7 +140,7 @@ func (l *Lock) readConfirmed(ctx context.Context) (holder, error) {
 	return s.confirmedHolder()
 }
 
-// readOwnedBy returns an error unless owner may be holding the lock.
+// readOwnedBy returns the lock's possible holder if it belongs to owner, and otherwise an error.
 func (l *Lock) readOwnedBy(ctx context.Context, owner string) (holder, error) {
 	s, err := l.read(ctx)
 	if err != nil {

@@ -13,10 +13,12 @@ import (
 
 // An Image names a server and its version.
 //
-// For containers, each constant stands for a local image: Redis70 is redlatch/redis:7.0, and so on.
-// If that image is missing, it is built from Debian packages, which needs apt. On other systems, pull
-// an official image and tag it with that name. Any other Image is the name of a local image whose
+// When servers run in containers, each constant names a local image: Redis70 is redlatch/redis:7.0, and
+// so on. If that image is missing, it is built from Debian packages, which needs apt. On a system without
+// apt, pull an official image and tag it with that name. Any other Image is the name of a local image whose
 // entrypoint accepts server flags. This package never pulls images.
+//
+// A server that is installed or already running is used for an Image only if it has that name and version.
 type Image string
 
 // The servers on which redlatch is tested.
@@ -52,7 +54,7 @@ func (i Image) tag() string {
 	return "redlatch/" + strings.Replace(string(i), "-", ":", 1)
 }
 
-// matches reports whether the image has a server with the given version, such as "redis 7.0.15".
+// matches reports whether the image's name covers the given version, as "redis-7.0" covers "redis 7.0.15".
 func (i Image) matches(version string) bool {
 	return strings.HasPrefix(version+".", strings.Replace(string(i), "-", " ", 1)+".")
 }
@@ -68,6 +70,7 @@ func PrepareImages(ctx context.Context, images ...Image) error {
 		images = stableImages
 	}
 	for _, image := range images {
+		// Checking that containers can run the image builds it if it is missing.
 		if _, err := chooseKind(ctx, Containers, request{count: 1, image: image}); err != nil {
 			return err
 		}

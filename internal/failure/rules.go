@@ -18,7 +18,7 @@ var Rules = []Rule{
 	{"READONLY", Transient, false, "the server has become a replica"},
 	{"REDIRECT", Transient, false, "the Valkey server has become a replica"},
 	{"TRYAGAIN", Transient, true, "the lock's slot is being migrated"},
-	{"ASK", Transient, true, "the lock's slot is being migrated, and the client gave up following it"},
+	{"ASK", Transient, true, "the lock's slot is being migrated, and the client stopped following redirects"},
 	{"ERR Script attempted to access a non local key", Transient, true, "one of the lock's keys has just been migrated"},
 	{
 		"ERR Lua script attempted to access a non local key", Transient, true,

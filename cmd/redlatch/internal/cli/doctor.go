@@ -15,15 +15,16 @@ import (
 const doctorHelp = `Check that the nodes are set up for locks, and whether each type of lock works right now.
 
 Give it the same --prefix, --restart-guard and --min-replicas as your programs. It examines every node and every
-shard of a cluster, and acquires a mutex and a semaphore of its own. Semaphores belong on the first node, so it
-also scans the others: a semaphore there reveals a client that lists the nodes in a different order.
+shard of a cluster, and acquires a mutex and a semaphore of its own. It also scans all nodes but the first for
+semaphores. Clients keep semaphores on their first node, so finding one means that a client lists the nodes in a
+different order.
 
 Exit codes:
 
     0  no problems were found
     1  locks work, but there are warnings, or a node is down
     2  some type of lock does not work, or is unsafe
-    3  locks work, but the user lacks a permission that a check needs`
+    3  locks work, but the Redis user lacks a permission that a check needs`
 
 // The exit codes of doctor are those of a Nagios plugin.
 const (

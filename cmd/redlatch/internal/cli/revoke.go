@@ -20,13 +20,14 @@ process to ask, for example because the lock is free, is an owned lock, or is he
 
 const revokeHelp = `Take a lock away from its holder.
 
-The holder can no longer extend the lock, and finds out at its next extension, or at once if it is redlatch run
-or a program that uses Lease.ReleaseRequested. Others get the lock when the holder releases it or when it expires,
-so revoking does not create a second holder.
+The holder can no longer extend the lock, and finds out when it next tries to. A "redlatch run" command, or a
+program that uses Lease.ReleaseRequested, finds out at once. Others get the lock when the holder releases it or
+when it expires, so revoking does not create a second holder.
 
 With --now the lock is free at once. The next holder may then start while the revoked one is still working.
 
-Without --holder, it fails with an error that lists the holders. The exit code is 1 if the lock has no holder.`
+--holder is required. If you omit it, nothing is revoked, and the error lists the holders to choose from. The exit
+code is 1 if the lock has no holder.`
 
 func (a *app) askCommand() *cobra.Command {
 	cmd := &cobra.Command{
