@@ -33,6 +33,7 @@ func TestVotesOnAnAcquisition(t *testing.T) {
 		{"fpf", "[0 1 2]", 0},
 		{"pfp", "[0 2]", 0}, // waiting for node 1 would not help
 		{"yyff", "[2 3]", 0},
+		{"nn--", "busy", 0}, // half of the nodes are enough to rule out a majority
 		{"yyy--", "ok", 0},
 		{"nnnff", "busy", 0},
 	} {
@@ -54,6 +55,7 @@ func TestVotesOnAnExtension(t *testing.T) {
 		{"yff", "[1 2]", 0},
 		{"ynf", "[2]", 0},
 		{"yn-", "[2]", 3 * time.Second}, // the lease depends on node 2, so it gets more than the grace
+		{"yynn", "lost", 0},
 	} {
 		fake.Subtest(t, tt.votes, func(t *testing.T) {
 			m, _ := newMutex(t, "extend", votes(tt.votes)...)
@@ -70,6 +72,7 @@ func TestVotesOnARelease(t *testing.T) {
 		{"yn-", "ok", 100 * ms},
 		{"ynN", "lost", 50 * ms},
 		{"yff", "[1 2]", 0},
+		{"yynn", "lost", 0},
 	} {
 		fake.Subtest(t, tt.votes, func(t *testing.T) {
 			m, _ := newMutex(t, "release", votes(tt.votes)...)

@@ -176,6 +176,21 @@ func TestExpiredWaitersAreSkippedAtOnce(t *testing.T) {
 	})
 }
 
+// All entries share the queue's keys, which must last as long as the longest entry.
+func TestShortQueueEntryDoesNotExpireALongerOne(t *testing.T) {
+	runAllKinds(t, func(w *world, k kind) {
+		lease := w.lock(k.lock(w.newProcess()))
+		first := w.wait(k.rival(w.newProcessWith(rarelyPolls)))
+		departing := w.wait(k.rival(w.newProcess()))
+		departing.cancel()
+		time.Sleep(2 * (maxPoll + timeout)) // twice as long as its entry would have lasted
+
+		second := w.wait(k.rival(w.newProcess()))
+		w.release(lease)
+		w.wantServedInOrder([]*waiter{first, second}, promptly)
+	})
+}
+
 func TestCanceledWaiterPassesItsTurnOn(t *testing.T) {
 	runAllKinds(t, func(w *world, k kind) {
 		lease, p := w.lock(k.lock(w.newProcess())), w.newProcessWith(rarelyPolls)

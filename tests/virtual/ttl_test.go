@@ -277,6 +277,25 @@ func TestDelayedShorteningDoesNotUndoALaterExtension(t *testing.T) {
 	})
 }
 
+// If the node remembered the last request rather than the highest, the second delayed one would seem new.
+func TestSeveralDelayedShorteningsDoNotUndoALaterExtension(t *testing.T) {
+	runAllKinds(t, func(w *world, k kind) {
+		p := w.newProcess()
+		lease := w.lock(w.withTTL(k.lock(p), time.Minute))
+		w.check(lease.Extend(w.ctx, time.Second))
+		w.check(lease.Extend(w.ctx, time.Second))
+		time.Sleep(promptly)
+		shortenings := p.sentCalls("setttl")
+		w.check(lease.Extend(w.ctx, time.Minute))
+		time.Sleep(promptly)
+
+		w.replay(shortenings)
+		time.Sleep(time.Minute - 2*time.Second)
+		w.wantLive(lease)
+		w.wantBusy(k.rival(w.newProcess()))
+	})
+}
+
 func TestDelayedShorteningDoesNotUndoAMinimumHoldTime(t *testing.T) {
 	runAllKinds(t, func(w *world, k kind) {
 		p := w.newProcess()
