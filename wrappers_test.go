@@ -42,7 +42,7 @@ func TestWaitForReadyRetriesTemporaryFailures(t *testing.T) {
 		m := redlatch.WaitForReady(newProvider(t, node).Mutex("m"))
 		node.On("acquire", fake.Unreachable, fake.Loading, fake.Grant(1))
 		fake.Lock(t, m)
-		want.Equal(t, "attempts", node.Millis("acquire"), []int{0, 10, 30})
+		want.Equal(t, "times of the attempts in ms", node.Millis("acquire"), []int{0, 10, 30})
 	})
 }
 
@@ -70,11 +70,11 @@ func TestHoldLimitsApplyToTheLease(t *testing.T) {
 		node := fake.NewNode()
 		m := redlatch.HoldAtLeast(redlatch.HoldAtMost(newProvider(t, node).Mutex("m"), time.Second), 5*time.Second)
 		lease := fake.Go(t.Context(), m.TryLock).Lease(t)
-		want.Equal(t, "queue entry of TryLock", node.Last("acquire").Arg(6), "")
+		want.Equal(t, "the queue entry that TryLock sent", node.Last("acquire").Arg(6), "")
 
 		fake.Sleep(time.Second)
 		want.ErrorIs(t, lease.Release(t.Context()), redlatch.ErrOverdue)
-		want.Equal(t, "rest of the minimum", node.Last("release").Arg(4), "4000")
+		want.Equal(t, "remaining minimum hold time in ms", node.Last("release").Arg(4), "4000")
 	})
 }
 

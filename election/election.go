@@ -28,9 +28,9 @@ const startupPeriod = time.Minute
 //   - If lead failed, Run returns its error.
 //   - If ctx ended, Run returns nil, or lead's error if that is not the context's.
 //
-// Run waits out failures of the nodes, and the provider's observer receives them. The exception is a failure
-// that needs an operator, such as a wrong password, which Run returns if it occurs within the first minute and
-// before the first term.
+// While the nodes fail, Run keeps trying and reports the errors to the provider's observer. The exception is a
+// permanent failure, such as a wrong password, which Run returns if it occurs within the first minute and before
+// this process has been the leader.
 //
 // Run returns [redlatch.ErrClosed] when the provider is closed, and [redlatch.ErrInvalid] if lock admits
 // several holders. End ctx before calling the provider's Shutdown, which would wait for the leader to step down.
@@ -56,6 +56,7 @@ func Run(ctx context.Context, lock redlatch.Locker, lead func(ctx context.Contex
 		case isStartingUp || !operatorCanFix(err):
 			return err
 		default:
+			// WaitForReady retries transient failures, so this one is permanent. Keep trying until it is fixed.
 			backoff.Sleep(ctx, backoff.Delay(0, failures))
 			failures++
 		}
@@ -65,7 +66,7 @@ func Run(ctx context.Context, lock redlatch.Locker, lead func(ctx context.Contex
 
 // runTerm calls lead and releases the lease. It returns an error only if the election should end.
 func runTerm(ctx context.Context, lease *redlatch.Lease, lead func(context.Context) error) (failure error) {
-	// The result of lease.Run adds only that the lease was lost, which ends a term but not the election.
+	// Ignore the error of lease.Run: losing the lease ends the term, but not the election.
 	_ = lease.Run(ctx, func(term context.Context) error {
 		err := lead(term)
 
@@ -90,7 +91,10 @@ func checkExclusive(lock redlatch.Locker) error {
 	if !ok {
 		return nil // only its author knows what a custom Locker admits
 	}
-	if spec := resource.Spec(); 2*spec.Weight <= spec.Capacity {
+
+	spec := resource.Spec()
+	admitsTwoHolders := 2*spec.Weight <= spec.Capacity
+	if admitsTwoHolders {
 		return resource.Wrap(fmt.Errorf("%w: an election needs a lock with only one holder", redlatch.ErrInvalid))
 	}
 	return nil
@@ -105,11 +109,12 @@ type lockNameKey struct{}
 func (c candidacy) Lock(ctx context.Context) (*redlatch.Lease, error) {
 	ctx = context.WithValue(ctx, lockNameKey{}, c.Name())
 
-	// Other processes read the number of the term from the nodes. The nodes have the leader's own token only
-	// if its acquisition is not shared, and keep it after the term only if it has been read.
+	// The fencing token numbers the term, and other processes read it from the nodes. Goroutines of one process
+	// can take turns under a single acquisition, and the nodes then store only the last of their tokens, so
+	// request an acquisition for this call alone.
 	lease, err := c.Locker.Lock(solo.Request(ctx))
 	if err == nil {
-		lease.Token()
+		lease.Token() // the nodes retain a token after the release only if it has been read
 	}
 	return lease, err
 }

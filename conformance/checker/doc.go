@@ -11,10 +11,10 @@
 //	}
 //	attempt.Granted(lease)
 //	... // the work
-//	attempt.Released() // before Release
+//	attempt.Released() // record this first: the next holder may start before Release returns
 //	lease.Release(ctx)
 //
-//	err = history.Check(nil)
+//	err = history.Check(nil) // without Rules, it verifies only safety
 //
 // A client counts as holding a lock from the return of Lock until it calls Release, the lease's context ends,
 // or the lease's deadline passes, whichever comes first. That is never longer than the client was entitled to

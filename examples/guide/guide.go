@@ -123,7 +123,7 @@ func beginDeployment(ctx context.Context, locks *redlatch.Provider, pipeline, co
 	case !errors.As(err, &held):
 		return err
 	case held.SameOwner:
-		return nil // this step had succeeded, and is being repeated
+		return nil // an earlier run of this step acquired the lock
 	default:
 		return fmt.Errorf("%s is deploying %s", held.Holder.Owner, held.Holder.Data)
 	}

@@ -25,6 +25,8 @@ func runInMiniredis(s *server.Server, command []string) (any, error) {
 	return miniredis.ParseReply(bufio.NewReader(&buf))
 }
 
+// Both implementations run each script on the same data, so a script must return the same result when it runs
+// again. Later scripts use the keys that earlier ones wrote.
 func TestScriptsBehaveAsInMiniredis(t *testing.T) {
 	s := server.New(time.Now)
 	for _, script := range []string{

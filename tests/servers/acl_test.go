@@ -21,10 +21,10 @@ import (
 
 const aclKeyPrefix = "app:"
 
-// An aclDoc is the section "The Redis user" of docs/running.md, which these tests hold to its word.
+// An aclDoc is the section "The Redis user" of docs/running.md, which these tests check against real servers.
 type aclDoc struct {
 	rights    []string            // of the user in the ACL SETUSER command
-	byFeature map[string][]string // the rows of both tables
+	byFeature map[string][]string // from the tables of optional and of additional rights
 }
 
 func readACLDoc(t *testing.T) aclDoc {
@@ -119,7 +119,7 @@ func handOver(ctx context.Context, lock redlatch.Locker) error {
 	if err != nil {
 		return err
 	}
-	_ = lease.Token() // makes the server keep it after the release
+	_ = lease.Token() // once the token has been read, the release runs the commands that retain it
 
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -134,7 +134,7 @@ func handOver(ctx context.Context, lock redlatch.Locker) error {
 		queued = len(state.Waiters) > 0
 		select {
 		case err := <-next:
-			return errors.Join(err, errors.New("the waiter has not waited"))
+			return errors.Join(err, errors.New("the second caller returned while the lock was held"))
 		case <-time.After(10 * time.Millisecond):
 		}
 	}
@@ -161,12 +161,14 @@ func useMutex(ctx context.Context, p *redlatch.Provider, name string) error {
 	return handOver(ctx, p.Mutex(name))
 }
 
-// optionalFeatures has a scenario for each row of the first table.
+// optionalFeatures has a scenario for each row in the table of optional rights.
 var optionalFeatures = map[string]scenario{
 	"Notifications": func(ctx context.Context, p *redlatch.Provider, name string) error {
 		return redlatch.Do(ctx, p.Mutex(name), func(ctx context.Context) error {
 			lease, _ := redlatch.FromContext(ctx)
-			for requested := lease.ReleaseRequested(); ; { // until the subscription is open
+
+			// A request is lost if the holder has not subscribed yet, so repeat it until one arrives.
+			for requested := lease.ReleaseRequested(); ; {
 				if err := admin.RequestRelease(ctx, p.Mutex(name)); err != nil {
 					return err
 				}
@@ -239,8 +241,8 @@ func (d aclDoc) clientRights(t *testing.T, c client, isCluster bool) []string {
 	}
 }
 
-// checkNothingDenied fails the test if a server has denied anything that is not optional. Clients introduce
-// themselves with CLIENT, and on Redis 6 a script cannot ask whether it may SELECT without trying.
+// checkNothingDenied fails the test if a server has denied anything that is not optional. Clients send CLIENT
+// commands when they connect, and on Redis 6 a script can find out whether SELECT is allowed only by running it.
 func checkNothingDenied(t *testing.T, servers []*server) {
 	t.Helper()
 	for _, s := range servers {
@@ -320,7 +322,8 @@ func TestDocumentedUserHasEveryCommandOfTheScripts(t *testing.T) {
 		}
 		for _, call := range regexp.MustCompile(`call\('(\w+)'`).FindAllStringSubmatch(string(source), -1) {
 			right := "+" + strings.ToLower(call[1])
-			if !slices.Contains(doc.rights, right) && right != "+info" && right != "+select" {
+			isAdditional := right == "+info" || right == "+select" // for RestartGuard, and for databases other than 0
+			if !slices.Contains(doc.rights, right) && !isAdditional {
 				t.Errorf("%s needs %s, which the user in docs/running.md lacks", file, right)
 			}
 		}
@@ -341,7 +344,9 @@ func TestErrorNamesDeniedCommand(t *testing.T) {
 	doc := readACLDoc(t)
 	forEachImage(t, func(t *testing.T, config *redistest.Config) {
 		servers := startServers(t, 3, config)
-		for _, right := range without(doc.rights, "+subscribe") { // only the observer learns of that one
+
+		// A denied SUBSCRIBE is reported to the observer, and does not make a call fail.
+		for _, right := range without(doc.rights, "+subscribe") {
 			command, isCommand := strings.CutPrefix(right, "+")
 			if !isCommand {
 				continue
@@ -391,7 +396,7 @@ func TestOptionsNeedTheirDocumentedRights(t *testing.T) {
 			feature string
 			opts    redlatch.Options
 			command string
-			refusal string // the result with the right, on a new server without replicas
+			refusal string // the error when the command is allowed, because the server is new and has no replicas
 		}{
 			{"`Options.RestartGuard`", redlatch.Options{RestartGuard: time.Hour}, "INFO", "GUARDED"},
 			{"`Options.MinReplicas`", redlatch.Options{MinReplicas: 1}, "WAIT", "NOREPLICAS"},

@@ -93,7 +93,8 @@ func TestGrantThatArrivesAfterASuspensionIsRejected(t *testing.T) {
 	})
 }
 
-// The holder is cut off at various points between extensions and during them. The referee checks the overlap.
+// The holder is cut off at various points between extensions and during them. The world fails the test
+// if two leases overlap.
 func TestPartitionedHolderStopsBeforeTheNextOneStarts(t *testing.T) {
 	runAllKinds(t, func(w *world, k kind) {
 		opts := rarelyPolls
@@ -115,7 +116,8 @@ func TestPartitionedHolderStopsBeforeTheNextOneStarts(t *testing.T) {
 			w.wantEnded(lease, redlatch.ErrLost, errNode, redlatch.ErrTimeout)
 			w.wantWaiting(next)
 
-			w.release(next.granted(1100 * ms)) // an unconfirmed extension may have arrived
+			// If the nodes ran an extension whose reply was lost, they keep the lock for one more cadence of 1 s.
+			w.release(next.granted(1100 * ms))
 			heal()
 			time.Sleep(2 * readTimeout)
 		}
@@ -127,7 +129,7 @@ func TestExtensionConfirmedAfterTheDeadlineDoesNotReviveTheLease(t *testing.T) {
 		p := w.newProcess()
 		lease := w.lock(p.mutex())
 
-		// The wall clock passes the old deadline, but not the new one, while the reply is on its way.
+		// The wall clock passes the old deadline, but not the new one, while the reply is in flight.
 		time.Sleep(cadence - time.Second)
 		p.inject("extend", once, delayReply(100*ms))
 		time.AfterFunc(50*ms, func() { p.machine.Step(validity - cadence + 2*time.Second) })
@@ -142,16 +144,16 @@ func TestExtensionConfirmedAfterTheDeadlineDoesNotReviveTheLease(t *testing.T) {
 
 // While a machine is suspended, its monotonic clock stops, so afterwards only its wall clock has moved.
 func TestLeaseEndsAfterASuspension(t *testing.T) {
-	runNamed(t, "when it is examined", 1, func(w *world) {
+	runNamed(t, "when the lease is checked", 1, func(w *world) {
 		p := w.newProcess()
 		lease := w.lock(p.mutex())
 		p.machine.Step(validity)
 		w.wantEnded(lease, redlatch.ErrLost)
 	})
 
-	runNamed(t, "by itself", 1, func(w *world) {
+	runNamed(t, "in the background", 1, func(w *world) {
 		p := w.newProcess()
-		for range 2 { // the clock is watched again after a time without leases
+		for range 2 { // the second round checks that clock monitoring restarts after a period without leases
 			lease := w.lock(p.mutex())
 			ctx, lost := lease.Context(), lease.Lost()
 			time.Sleep(2500 * ms)
@@ -214,7 +216,8 @@ func TestContextsEndBeforeTheReleaseIsSent(t *testing.T) {
 	})
 }
 
-// Within a process the lock can change hands without a round trip, so nothing else would hide a delay.
+// Within a process the lock can change hands without a round trip, so a context that ended even slightly late
+// would overlap the next holder.
 func TestContextsEndBeforeTheNextGoroutineGetsTheLock(t *testing.T) {
 	run(t, 1, func(w *world) {
 		p := w.newProcess()
@@ -307,7 +310,8 @@ func TestLeaseSurvivesAnOutageThatEndsBeforeItsDeadline(t *testing.T) {
 				if name == "silent" {
 					margin = readTimeout / 2
 				}
-				time.AfterFunc(validity-margin, p.inject("extend", always, failure))
+				endOutage := p.inject("extend", always, failure)
+				time.AfterFunc(validity-margin, endOutage)
 				time.Sleep(2 * expiry)
 				w.release(lease)
 			}, 1, 3)
@@ -315,7 +319,7 @@ func TestLeaseSurvivesAnOutageThatEndsBeforeItsDeadline(t *testing.T) {
 	}
 }
 
-func TestConfirmAsksTheNodes(t *testing.T) {
+func TestConfirmSendsARequestToTheNodes(t *testing.T) {
 	runAllKinds(t, func(w *world, k kind) {
 		p := w.newProcess()
 		lease := w.lock(k.lock(p))
@@ -385,7 +389,7 @@ func TestRepairWaitsForAnotherHolder(t *testing.T) {
 	}, 3)
 }
 
-// A repair queues with a negative ticket, and a ticket of 0 would mean that the waiter has none.
+// A repair queues with the ticket -1. The next waiter must get 1 rather than 0, which means "no ticket".
 func TestWaiterBehindARepairGetsAValidTicket(t *testing.T) {
 	run(t, 3, func(w *world) {
 		n := w.nodes[0]
@@ -413,7 +417,7 @@ func TestNodeThatFailedTheAcquisitionIsRepairedAtTheNextExtension(t *testing.T) 
 	}, 3)
 }
 
-func TestLeaseSurvivesARollingRestartBesideWaiters(t *testing.T) {
+func TestLeaseSurvivesARollingRestartWhileOthersWait(t *testing.T) {
 	runKinds(t, quorumKinds, func(w *world, k kind) {
 		opts := redlatch.Options{Expiry: 6 * time.Second}
 		lease := w.lock(k.lock(w.newProcessWith(opts)))

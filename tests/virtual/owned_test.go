@@ -39,7 +39,8 @@ func (w *world) wantRecord(got, want owned.Record) {
 	wantEqual(w, "the record", describe(got), describe(want))
 }
 
-// wantHeldBy checks that err reports holder, without revealing its data.
+// wantHeldBy checks that err reports holder, without revealing its data. The zero Record stands for a holder that
+// has no owner record, such as an ordinary mutex.
 func (w *world) wantHeldBy(err error, holder owned.Record, sameOwner bool) {
 	w.Helper()
 	w.wantError(err, redlatch.ErrNotAcquired)
@@ -164,7 +165,7 @@ func TestOwnedLockReportsAnotherLibrarysLockWithoutATTL(t *testing.T) {
 	})
 }
 
-func TestOwnedLocksTokenIsKeptForTheRetention(t *testing.T) {
+func TestTokenOfAnOwnedLockIsKeptForTokenRetention(t *testing.T) {
 	runOn1And3(t, func(w *world) {
 		p := w.newProcess()
 		record := w.own(p, "alice", time.Minute)
@@ -207,7 +208,7 @@ func TestRenewNeverAcquiresTheLock(t *testing.T) {
 		w.wantError(errorOf(p.owned().Renew(w.ctx, "alice", time.Minute)), owned.ErrNotLocked)
 		w.wantFree(p.mutex())
 
-		// The record that is left belongs to no later holder.
+		// Alice's record is still stored, but must not be attributed to the next holder.
 		w.lock(p.mutex())
 		w.wantOwner(owned.Record{})
 	})
@@ -256,8 +257,9 @@ func TestFailedAcquireDoesNotReleaseALockThatARetryReliesOn(t *testing.T) {
 	})
 }
 
-// The failed call's commit reaches nodes 0 and 1 late, so they keep the lock longer than node 2. But its release
-// clears node 0 before the retry can confirm it there.
+// An Acquire times out. Its commit script, which stores the record and the TTL, reaches nodes 0 and 1 late, so they
+// keep the lock longer than node 2. A retry by the same owner then runs the confirm script to keep that lock, but
+// the failed call's release reaches node 0 first. That leaves nodes 1 and 2, so node 2's earlier expiry counts.
 func TestSameOwnerIsValidOnlyAsLongAsTheNodesThatConfirmed(t *testing.T) {
 	const ttl = 10 * time.Second
 	run(t, 3, func(w *world) {
@@ -287,7 +289,7 @@ func TestFailedAcquireIsUndoneIfNoRetryReliesOnIt(t *testing.T) {
 	})
 }
 
-func TestRetryAcquiresALockThatIsUndoneWhileItLooks(t *testing.T) {
+func TestRetryAcquiresALockThatIsUndoneBeforeItIsConfirmed(t *testing.T) {
 	runOn1And3(t, func(w *world) {
 		w.failAfterCommit(100 * ms)
 		p := w.newProcess()
@@ -398,7 +400,7 @@ func TestOwnedLockSurvivesTheLossOfAMinority(t *testing.T) {
 		w.wantOwner(record)
 		w.check(errorOf(p.owned().Renew(w.ctx, "alice", time.Minute)))
 
-		// With a second node gone, the other two disagree, and only the missing one could tell.
+		// With a second node gone, the other two disagree, so neither result has a majority.
 		w.nodes[1].Crash(sim.KeepAll)
 		w.wantError(errorOf(p.owned().Get(w.ctx)), errNode)
 		w.nodes[0].do("DEL", "m")
@@ -430,8 +432,8 @@ func TestOwnedLockOnAMinorityIsNotHeld(t *testing.T) {
 	})
 }
 
-// releaseWithout acquires and releases the owned lock, but leaves it on one node.
-func (w *world) releaseWithout(n *node, p *process, owner string) owned.Record {
+// leaveStaleLockOn acquires the owned lock and releases it while n is down, so that only n still has it.
+func (w *world) leaveStaleLockOn(n *node, p *process, owner string) owned.Record {
 	w.Helper()
 	record := w.own(p, owner, time.Minute)
 	n.Crash(sim.KeepAll)
@@ -441,10 +443,10 @@ func (w *world) releaseWithout(n *node, p *process, owner string) owned.Record {
 	return record
 }
 
-func TestNodeThatMissedAReleaseDoesNotVouchForItsOwner(t *testing.T) {
+func TestOwnerOnANodeThatMissedAReleaseIsNotReported(t *testing.T) {
 	run(t, 3, func(w *world) {
 		p := w.newProcess()
-		w.releaseWithout(w.nodes[0], p, "alice")
+		w.leaveStaleLockOn(w.nodes[0], p, "alice")
 		w.nodes[1].Crash(sim.KeepAll)
 
 		w.wantError(errorOf(p.owned().Acquire(w.ctx, "alice", time.Minute, nil)), errNode)
@@ -470,7 +472,7 @@ func TestRecordOnAMinorityIsNotReported(t *testing.T) {
 func TestForceReleaseClearsNodesThatMissedARelease(t *testing.T) {
 	run(t, 3, func(w *world) {
 		p := w.newProcess()
-		w.releaseWithout(w.nodes[0], p, "alice")
+		w.leaveStaleLockOn(w.nodes[0], p, "alice")
 		latest := w.own(p, "bob", time.Minute)
 
 		removed, err := p.owned().ForceRelease(w.ctx)

@@ -15,12 +15,12 @@ import (
 type KeyRole int
 
 const (
-	HoldersKey KeyRole = iota
-	StateKey           // has the last fencing token
-	QueueKey           // either of the two keys that hold the waiters
-	SlotsKey           // of a semaphore
-	OwnerKey           // of an owned lock
-	MarkKey            // tells a client's nodes apart
+	HoldersKey KeyRole = iota // stores the lock's holders
+	StateKey                  // stores the last fencing token
+	QueueKey                  // either of the two keys that hold the waiters
+	SlotsKey                  // stores the slots of a semaphore's holders
+	OwnerKey                  // stores the record of an owned lock
+	MarkKey                   // lets a client detect that two of its nodes are the same server
 )
 
 // RoleOf returns the role of one of the keys that the workload creates.
@@ -51,7 +51,8 @@ func (c *Config) MaxKeyTTL(role KeyRole) time.Duration {
 	case QueueKey:
 		return c.Options.MaxBusyWait + c.Options.Timeout
 	case StateKey:
-		return c.MaxTTL() + c.Options.TokenRetention + time.Second // a token may be that far ahead of the clock
+		// Tokens are timestamps, and one from a client may be up to a second ahead of the server's clock.
+		return c.MaxTTL() + c.Options.TokenRetention + time.Second
 	default:
 		return max(c.MaxTTL(), c.Options.Timeout) + rounding // a waiter's reservation lasts for up to Timeout
 	}
@@ -60,8 +61,8 @@ func (c *Config) MaxKeyTTL(role KeyRole) time.Duration {
 // A CommandFunc runs a command on one server.
 type CommandFunc func(args ...string) (any, error)
 
-// CheckKeys reports each key on a server that would outlive its purpose. If the clients have stopped, there must
-// also be no holders and waiters.
+// CheckKeys reports each key on a server that has no TTL, or a longer one than MaxKeyTTL allows. If the clients
+// have stopped, it also reports each key that still stores holders or a queue.
 func (c *Config) CheckKeys(emit func(Event), stopped bool, command CommandFunc) {
 	reply, err := command("KEYS", "*")
 	keys, ok := reply.([]any)
@@ -75,7 +76,7 @@ func (c *Config) CheckKeys(emit func(Event), stopped bool, command CommandFunc) 
 		millis, _ := strconv.Atoi(fmt.Sprint(reply))
 		ttl, role := time.Duration(millis)*time.Millisecond, RoleOf(key.(string))
 
-		// The details of waiters have no effect without their queue, and outlast it if it was evicted.
+		// The "waiters" key can remain after the "queue" key has been evicted, but blocks no one without it.
 		blocksOthers := role == HoldersKey || (role == QueueKey && strings.HasSuffix(key.(string), "queue"))
 
 		switch limit := c.MaxKeyTTL(role); {

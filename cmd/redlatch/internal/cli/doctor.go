@@ -15,9 +15,8 @@ import (
 const doctorHelp = `Check that the nodes are set up for locks, and whether each type of lock works right now.
 
 Give it the same --prefix, --restart-guard and --min-replicas as your programs. It examines every node and every
-shard of a cluster, and acquires a mutex and a semaphore of its own. It also scans all nodes but the first for
-semaphores. Clients keep semaphores on their first node, so finding one means that a client lists the nodes in a
-different order.
+shard of a cluster, and acquires a mutex and a semaphore of its own. Semaphores belong on the first node, so it
+also scans the other nodes for them. Finding one there means that a client lists the nodes in a different order.
 
 Exit codes:
 

@@ -15,9 +15,9 @@ import (
 
 const lockHelp = `Acquire a lock on behalf of an owner, and exit.
 
-The lock belongs to the owner rather than to a process, so a later step of a CI pipeline can renew or unlock it.
-Nothing extends it, and nothing stops the owner's work when the TTL ends. While it is held, neither redlatch run
-nor any other program can acquire the mutex with the same name.
+This is an owned lock: it belongs to the owner rather than to a process, so a later step of a CI pipeline can renew
+or unlock it. Nothing extends it, and nothing stops the owner's work when the TTL ends. While it is held, neither
+redlatch run nor any other program can acquire the mutex with the same name.
 
 By default it does not wait. With --wait, it polls at intervals that grow to about a second. It does not join the
 lock's queue, so waiters in the queue go first.
@@ -45,7 +45,8 @@ Exit codes:
 
 const unlockHelp = `Release an owned lock.
 
-With --force, it releases the lock whoever owns it. To take a lock away from a running process, use revoke.
+With --force, it releases the lock whoever owns it. It still fails if a running process holds the mutex with that
+name; use revoke for that.
 
 Exit codes:
 
@@ -76,7 +77,7 @@ func (s *session) ownedLock(name string) *owned.Lock { return owned.New(s.locks.
 func (a *app) lockCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "lock NAME --owner OWNER --ttl DURATION",
-		Short:   "Acquire a lock that another process can renew or unlock",
+		Short:   "Acquire an owned lock, which another process can renew or unlock",
 		Long:    lockHelp,
 		Example: lockExamples,
 		Args:    oneLockName,

@@ -22,9 +22,10 @@ const runHelp = `Run a command while holding a lock, and exit with the command's
 The lock is a mutex unless you pass --shared, --exclusive or --concurrency. A reader-writer lock is separate from
 the mutex with the same name, so --shared and --exclusive do not keep out a command that holds the mutex.
 
-If the lock cannot be extended, because the nodes are down or redlatch was suspended or killed, the command and its
-descendants get SIGTERM, and then SIGKILL before anyone else can acquire the lock. Processes that the command leaves
-running are terminated too. docs/cli.md lists the cases in which a process can escape this.
+If the lock cannot be extended, because the nodes are down or redlatch was suspended or killed, a separate guardian
+process sends SIGTERM to the command and its descendants, and then SIGKILL before anyone else can acquire the lock.
+Processes that the command leaves running are terminated too. docs/cli.md lists the cases in which a process can
+escape this.
 
 The command's environment has REDLATCH_LOCK (the name), REDLATCH_TOKEN (the fencing token, or 0 for a reader) and
 REDLATCH_SLOT (the slot in a semaphore, or -1). These exit codes come from redlatch rather than the command:
