@@ -23,31 +23,31 @@ type delegate struct {
 	running sync.WaitGroup
 
 	// Client.mu guards these fields.
-	position     queuePosition // as of the last attempt that was queued; a replacement inherits it
-	hadSlowGrant bool          // some attempt, however long ago, was granted with less than MinValidity left
+	ticket       queueTicket // of the last attempt that was queued; a replacement inherits it
+	hadSlowGrant bool        // some attempt, however long ago, was granted with less than MinValidity left
 }
 
-// A queuePosition is the ticket that orders a waiter in the nodes' queues. The zero value joins at the back.
-type queuePosition struct {
-	ticket  int64
+// A queueTicket orders a waiter in the nodes' queues. The zero value joins at the back.
+type queueTicket struct {
+	number  int64
 	expires time.Time // when the nodes drop the queue entry, unless it is refreshed
 }
 
-func (q *localQueue) startDelegateLocked(group *callerGroup, inherited queuePosition) {
+func (q *localQueue) startDelegateLocked(group *callerGroup, inherited queueTicket) {
 	// If tickets did not expire, a process that gets no replies could stay at the front forever, by passing
 	// its ticket from one delegate to the next.
 	if time.Now().After(inherited.expires) {
-		inherited = queuePosition{}
+		inherited = queueTicket{}
 	}
 
-	d := &delegate{queue: q, group: group, position: inherited}
+	d := &delegate{queue: q, group: group, ticket: inherited}
 	d.ctx, d.cancel = context.WithCancel(context.Background())
 	q.delegates = append(q.delegates, d)
 	group.delegates++
 
 	d.running.Add(1)
 	q.resource.client.userWork.add()
-	go d.run(inherited.ticket)
+	go d.run(inherited.number)
 }
 
 func (q *localQueue) removeDelegateLocked(d *delegate) {
@@ -170,7 +170,7 @@ func (d *delegate) takeCaller(acquired Acquired) (*caller, *cohort) {
 // go on waiting.
 //
 // An outage ends the calls that have not had to wait for the lock yet, so that they fail fast. The others
-// keep waiting, unless the error is permanent.
+// keep waiting, unless only a change to the program can fix the error.
 func (d *delegate) handleUnsuccessfulAttempt(reason error) {
 	q := d.queue
 	q.resource.client.mu.Lock()
@@ -180,7 +180,7 @@ func (d *delegate) handleUnsuccessfulAttempt(reason error) {
 	}
 
 	if errors.Is(reason, ErrNotAcquired) {
-		d.position = queuePosition{d.waiter.Ticket(), time.Now().Add(q.resource.client.queueEntryTTL())}
+		d.ticket = queueTicket{d.waiter.Ticket(), time.Now().Add(q.resource.client.queueEntryTTL())}
 		q.markContendedLocked()
 		d.reportPositionLocked()
 		return

@@ -195,8 +195,8 @@ func (q *localQueue) frontLocked() *caller {
 	return nil
 }
 
-// rebalanceLocked cancels the delegates that no caller needs, starts those that the first callers lack, and
-// returns the ones it canceled. It removes the queue from the client when it is no longer needed.
+// rebalanceLocked cancels surplus delegates, and starts delegates for the callers at the front of the queue. It
+// returns the canceled delegates. It removes the queue from the client when it is no longer needed.
 func (q *localQueue) rebalanceLocked() (canceled []*delegate) {
 	for i := len(q.delegates) - 1; i >= 0; i-- { // the newest have the worst positions
 		if d := q.delegates[i]; d.group.delegates > d.group.callers {
@@ -213,9 +213,9 @@ func (q *localQueue) rebalanceLocked() (canceled []*delegate) {
 	for i := 0; len(q.delegates) < demand; i++ {
 		// A delegate's TTL cannot change. So if one was canceled while callers with another TTL remain, its
 		// replacement presents the same ticket, which keeps the process's position in the nodes' queues.
-		var inherited queuePosition
+		var inherited queueTicket
 		if i < len(canceled) {
-			inherited = canceled[i].position
+			inherited = canceled[i].ticket
 		}
 		next := q.findLocked(func(c *caller) bool { return c.group.delegates < c.group.callers })
 		q.startDelegateLocked(next.group, inherited)

@@ -154,6 +154,7 @@ func (r *Resource) GraceOver(hasReplied func(node int) bool) <-chan time.Time {
 	return time.After(longest)
 }
 
+// errSlowGrant means that a grant arrived with less than MinValidity left.
 var errSlowGrant = fmt.Errorf("%w in time", ErrTimeout)
 
 // CheckValidity returns an error if a grant, which the given node was asked for at sentAt, has less

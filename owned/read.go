@@ -66,7 +66,7 @@ func (l *Lock) read(ctx context.Context) (*snapshot, error) {
 		}
 	}
 
-	// With the latest expiry first, a holder is valid until the last one that it needs for a majority.
+	// A holder is valid for as long as a majority of the nodes keeps the lock.
 	for _, h := range s.holders {
 		slices.SortFunc(h.expiries, func(a, b time.Time) int { return b.Compare(a) })
 		h.ValidUntil = h.expiries[min(len(h.expiries), l.resource.Quorum())-1]

@@ -556,8 +556,8 @@ var mutants = []mutant{
 	{
 		rule: "A process keeps its position when the next caller has another TTL.",
 		file: "core/localqueue.go",
-		from: "inherited = canceled[i].position",
-		to:   "inherited = queuePosition{}",
+		from: "inherited = canceled[i].ticket",
+		to:   "inherited = queueTicket{}",
 		test: "tests/virtual/TestProcessKeepsItsPositionForACallerWithAnotherTTL",
 	},
 	{

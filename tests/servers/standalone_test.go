@@ -327,7 +327,7 @@ func TestWaitersWithDifferentTTLsShareConnections(t *testing.T) {
 	})
 }
 
-func TestWaitersWithDifferentTTLsShareConnectionsOnOneName(t *testing.T) {
+func TestWaitersWithDifferentTTLsShareOneQueueEntry(t *testing.T) {
 	t.Parallel()
 	const numWaiters = 200
 	forEachClient(t, func(t *testing.T, c client) {
@@ -345,7 +345,8 @@ func TestWaitersWithDifferentTTLsShareConnectionsOnOneName(t *testing.T) {
 
 				s.do(t, "SET", e.username, "another holder")
 				for i := range numWaiters {
-					mutex, err := p.Mutex(e.username).With(redlatch.LockOptions{TTL: time.Minute * time.Duration(1+i%numTTLs)})
+					ttl := time.Minute * time.Duration(1+i%numTTLs)
+					mutex, err := p.Mutex(e.username).With(redlatch.LockOptions{TTL: ttl})
 					if err != nil {
 						t.Fatal(err)
 					}
