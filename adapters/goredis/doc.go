@@ -21,7 +21,7 @@
 //
 // # Cluster failovers
 //
-// Set DialerRetries to 1 on a cluster client. Versions without that option, such as 9.7.3, need no setting.
+// Set DialerRetries to 1 on a cluster client. Version 9.7.3 lacks that option, and does not need it.
 //
 // The client reloads its slot map from a random server, one reload at a time. If it picks a primary that has
 // vanished without refusing connections, it dials it DialerRetries times for DialTimeout each, 25 s by default,
@@ -29,7 +29,7 @@
 // dialing after 2 s. It cannot limit those that the client starts by itself, such as every
 // ClusterStateReloadInterval, so shortening that interval raises the risk.
 //
-// We made a primary vanish from a cluster of six servers, whose failovers took 5 and 15 s. With version 9.24.1
+// We made a primary vanish from a cluster of six servers, whose failovers took 5 and 14 s. With version 9.24.1
 // and the default Expiry, 3 of 192 clients with default options lost their lease, as did 12 of 96 that reloaded
 // every 2 s. With DialerRetries set to 1, none of 192 did, at either interval.
 //
