@@ -27,6 +27,15 @@ func (p *plan) calmPhase() workload.Phase {
 	return phase
 }
 
+// settlingPhase comes between the faults and the calm period. Its load is light, so that the queues drain. Callers
+// that were still queued afterwards would break the bounds for a hot lock, which assume one caller in each process.
+func (p *plan) settlingPhase() workload.Phase {
+	calm := p.calmPhase()
+	return workload.Phase{
+		Features: calm.Features, MaxHold: min(calm.MaxHold, 200*ms), MaxPause: max(calm.MaxPause, 5*second),
+	}
+}
+
 // settlingTime is how long the effects of faults can last. A delayed call may take a lock that then has to expire, on
 // a clock that has been set back. The rest is for timeouts, restart guards and the entries of dead waiters.
 func (p *plan) settlingTime() time.Duration {

@@ -141,10 +141,7 @@ func (p *plan) isCutOff(position int) bool {
 // calmDown lets the effects of the faults pass, and then runs a period without faults. It returns the bounds on
 // waiting in that period.
 func (r *run) calmDown() checker.Rules {
-	phase := r.calmPhase()
-	settling := phase
-	settling.HotLock, settling.MaxPause = false, max(phase.MaxPause, 5*second)
-	r.load.SetPhase(settling)
+	r.load.SetPhase(r.settlingPhase())
 	time.Sleep(r.settlingTime())
 
 	rules := r.bounds()
@@ -153,6 +150,7 @@ func (r *run) calmDown() checker.Rules {
 		rules.Fairness.AppliesTo = func(a checker.Acquisition) bool { return a.Client != cutOff }
 	}
 	rules.From = time.Now()
+	phase := r.calmPhase()
 	phase.NodesWork, phase.LeasesLast = true, true
 	r.load.SetPhase(phase)
 
