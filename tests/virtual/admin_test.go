@@ -17,7 +17,7 @@ import (
 func (w *world) inspect(l redlatch.Locker) *admin.State {
 	w.Helper()
 	state, err := admin.Inspect(w.ctx, l)
-	w.check(err)
+	w.mustSucceed(err)
 	return state
 }
 
@@ -33,12 +33,12 @@ func (w *world) onlyHolder(l redlatch.Locker) admin.Holder {
 
 func (w *world) revoke(l redlatch.Locker) {
 	w.Helper()
-	w.check(admin.Revoke(w.ctx, l, w.onlyHolder(l).ID))
+	w.mustSucceed(admin.Revoke(w.ctx, l, w.onlyHolder(l).ID))
 }
 
 func (w *world) wantNear(what string, got, want time.Time) {
 	w.Helper()
-	wantBetween(w, "the error in "+what, got.Sub(want), -promptly, promptly)
+	wantBetween(w, "the error in "+what, got.Sub(want), -fewRoundTrips, fewRoundTrips)
 }
 
 func labelsOf(waiters []admin.Waiter) string {
@@ -117,7 +117,7 @@ func TestInspectOmitsExpiredReadersAndWaiters(t *testing.T) {
 		wantEqual(w, "readers", len(w.inspect(operator).Holders), 2)
 
 		dying.kill()
-		time.Sleep(maxPoll + timeout + promptly)
+		time.Sleep(maxPoll + timeout + fewRoundTrips)
 		w.onlyHolder(operator)
 		wantEqual(w, "the waiters", labelsOf(w.inspect(operator).Waiters), "")
 	})
@@ -147,9 +147,9 @@ func TestInspectShowsAMinimumHoldTime(t *testing.T) {
 			fmt.Sprintln(holder.Label, holder.Released, holder.Revoked), "process-0 true false\n")
 		w.wantNear("Until", holder.Until, start.Add(time.Minute))
 
-		w.check(admin.Revoke(w.ctx, k.lock(p), holder.ID))
+		w.mustSucceed(admin.Revoke(w.ctx, k.lock(p), holder.ID))
 		w.wantBusy(k.rival(p))
-		w.check(admin.RevokeNow(w.ctx, k.lock(p), holder.ID))
+		w.mustSucceed(admin.RevokeNow(w.ctx, k.lock(p), holder.ID))
 		w.wantFree(k.rival(p))
 	})
 }
@@ -167,7 +167,7 @@ func TestLabels(t *testing.T) {
 		}
 
 		locks, err := redlatch.New(nil, w.newProcess().conns[0])
-		w.check(err)
+		w.mustSucceed(err)
 		defer locks.Close()
 		w.lock(locks.Mutex("m"))
 		host, _ := os.Hostname()
@@ -185,7 +185,7 @@ func TestAnotherLibrarysLockCanBeInspectedAndRevoked(t *testing.T) {
 			wantEqual(w, "the holder",
 				w.onlyHolder(lock), admin.Holder{ID: id, Foreign: true, Slot: -1, Nodes: 1, HasQuorum: true})
 		}
-		w.check(admin.RequestRelease(w.ctx, lock))
+		w.mustSucceed(admin.RequestRelease(w.ctx, lock))
 
 		w.revoke(lock)
 		w.wantNear("the end of a lock that had no TTL", w.onlyHolder(lock).Until, time.Now().Add(30*time.Second))
@@ -214,14 +214,14 @@ func TestInspectNeedsAMajority(t *testing.T) {
 func TestInspectTellsALeftoverFromAHolder(t *testing.T) {
 	run(t, 3, func(w *world) {
 		p := w.newProcess()
-		w.nodes[2].plantHolder(mutex, time.Minute)
+		w.nodes[2].storeForeignHolder(mutex, time.Minute)
 		wantEqual(w, "Held with only a leftover", w.inspect(p.mutex()).Held, false)
 
 		w.lock(p.mutex())
 		state := w.inspect(p.mutex())
 		a, b := state.Holders[0], state.Holders[1]
 		wantEqual(w, "the holders",
-			fmt.Sprintln(a.Nodes, a.HasQuorum, b.ID, b.HasQuorum), fmt.Sprintln(2, true, stranger, false))
+			fmt.Sprintln(a.Nodes, a.HasQuorum, b.ID, b.HasQuorum), fmt.Sprintln(2, true, foreignID, false))
 		wantEqual(w, "the holder's entry on the third node", len(w.nodes[2].queue(mutex)), 1)
 		wantEqual(w, "the waiters", labelsOf(state.Waiters), "")
 
@@ -251,7 +251,7 @@ func TestRevokedHolderKeepsOthersOutUntilItReleases(t *testing.T) {
 		next := w.wait(k.rival(w.newProcessWith(rarelyPolls)))
 		id := w.onlyHolder(operator).ID
 		for range 2 {
-			w.check(admin.Revoke(w.ctx, operator, id))
+			w.mustSucceed(admin.Revoke(w.ctx, operator, id))
 		}
 		holder := w.onlyHolder(operator)
 		wantEqual(w, "the holder",
@@ -263,7 +263,7 @@ func TestRevokedHolderKeepsOthersOutUntilItReleases(t *testing.T) {
 		w.wantWaiting(next)
 
 		w.wantError(lease.Release(w.ctx), redlatch.ErrLost, redlatch.ErrRevoked)
-		lease = next.granted(promptly)
+		lease = next.granted(fewRoundTrips)
 		w.wantError(admin.Revoke(w.ctx, operator, id), redlatch.ErrReleased)
 		w.wantError(admin.RevokeNow(w.ctx, operator, id), redlatch.ErrReleased)
 		w.release(lease)
@@ -288,14 +288,14 @@ func TestRevokeInTheLastMillisecond(t *testing.T) {
 	run(t, 1, func(w *world) {
 		lock, revoked := w.newProcess().mutex(), 0
 		for i := range 60 {
-			w.nodes[0].plantHolder(mutex, time.Duration(1+i%2)*ms)
+			w.nodes[0].storeForeignHolder(mutex, time.Duration(1+i%2)*ms)
 			time.Sleep(time.Duration(i) * 10 * time.Microsecond)
-			if err := admin.Revoke(w.ctx, lock, stranger); err == nil {
+			if err := admin.Revoke(w.ctx, lock, foreignID); err == nil {
 				revoked++
 			} else {
 				w.wantError(err, redlatch.ErrReleased)
 			}
-			time.Sleep(promptly)
+			time.Sleep(fewRoundTrips)
 			w.wantNoKeys()
 		}
 		wantBetween(w, "locks that had not expired yet", revoked, 1, 59)
@@ -308,7 +308,7 @@ func TestRevokedHolderCannotRegainAMajority(t *testing.T) {
 		id := w.onlyHolder(operator.mutex()).ID
 		w.nodes[0].do("DEL", "m")
 		operator.conns[1].link.Cut(true)
-		w.check(admin.Revoke(w.ctx, operator.mutex(), id)) // only node 2 records it
+		w.mustSucceed(admin.Revoke(w.ctx, operator.mutex(), id)) // only node 2 records it
 
 		wantBetween(w, "the time until the holder notices", w.awaitEnd(lease), 0, cadence)
 		w.wantEnded(lease, redlatch.ErrLost, redlatch.ErrRevoked)
@@ -343,8 +343,8 @@ func TestRevokeNowFreesTheLockAtOnce(t *testing.T) {
 		next := w.wait(k.rival(w.newProcessWith(rarelyPolls)))
 
 		operator.inject("revoke", once, breakAfterRunning) // the second run finds nothing to revoke
-		w.check(admin.RevokeNow(w.ctx, k.lock(operator), w.onlyHolder(k.lock(operator)).ID))
-		second := next.granted(promptly)
+		w.mustSucceed(admin.RevokeNow(w.ctx, k.lock(operator), w.onlyHolder(k.lock(operator)).ID))
+		second := next.granted(fewRoundTrips)
 		wantEqual(w, "the token has risen", second.Token() > lease.Token(), true)
 
 		wantBetween(w, "the time until the holder notices", w.awaitEnd(lease), time.Second, cadence)
@@ -361,13 +361,13 @@ func TestListeningHolderReceivesOperatorsMessagesAtOnce(t *testing.T) {
 		requested, otherRequested := lease.ReleaseRequested(), other.ReleaseRequested()
 		time.Sleep(time.Minute)
 
-		w.check(admin.RequestRelease(w.ctx, operator))
+		w.mustSucceed(admin.RequestRelease(w.ctx, operator))
 		events.only(observe.ReleaseRequested)
 		wantEqual(w, "the requests", fmt.Sprint(isClosed(requested), isClosed(otherRequested)), "true false")
 		w.wantLive(lease)
 
 		w.revoke(operator)
-		wantBetween(w, "the time until the holder notices", w.awaitEnd(lease), 0, promptly)
+		wantBetween(w, "the time until the holder notices", w.awaitEnd(lease), 0, fewRoundTrips)
 		w.release(other)
 		time.Sleep(time.Minute)
 		wantEqual(w, "subscriptions", w.nodes[0].Subscriptions(), 0)
@@ -378,9 +378,9 @@ func TestRequestReachesEveryReader(t *testing.T) {
 	run(t, 1, func(w *world) {
 		a := w.lock(w.newProcess().reader()).ReleaseRequested()
 		b := w.lock(w.newProcess().reader()).ReleaseRequested()
-		time.Sleep(promptly)
-		w.check(admin.RequestRelease(w.ctx, w.newProcess().writer()))
-		time.Sleep(promptly)
+		time.Sleep(fewRoundTrips)
+		w.mustSucceed(admin.RequestRelease(w.ctx, w.newProcess().writer()))
+		time.Sleep(fewRoundTrips)
 		wantEqual(w, "both have heard", isClosed(a) && isClosed(b), true)
 	})
 }
@@ -396,10 +396,10 @@ func TestRequestDoesNotReachAnotherDatabase(t *testing.T) {
 			locks = append(locks, w.newProcessOn(inDatabase, redlatch.Options{}).mutex())
 			requested = append(requested, w.lock(locks[number]).ReleaseRequested())
 		}
-		time.Sleep(promptly)
+		time.Sleep(fewRoundTrips)
 
-		w.check(admin.RequestRelease(w.ctx, locks[1]))
-		time.Sleep(promptly)
+		w.mustSucceed(admin.RequestRelease(w.ctx, locks[1]))
+		time.Sleep(fewRoundTrips)
 		wantEqual(w, "the requests", fmt.Sprint(isClosed(requested[0]), isClosed(requested[1])), "false true")
 	})
 }

@@ -20,16 +20,16 @@ func TestCloseEndsLeasesAndWaitingCalls(t *testing.T) {
 		lease := w.lock(k.lock(p))
 		own, other := w.wait(k.rival(p)), w.wait(k.rival(w.newProcessWith(rarelyPolls)))
 
-		wantBetween(w, "the time that Close took", timed(func() { w.wantNoError(p.Close()) }), 0, promptly)
+		wantBetween(w, "the time that Close took", timed(func() { w.wantNoError(p.Close()) }), 0, fewRoundTrips)
 		w.wantEnded(lease, redlatch.ErrReleased, redlatch.ErrClosed)
-		w.wantError(own.result(atOnce), redlatch.ErrClosed)
-		w.release(other.granted(promptly))
+		w.wantError(own.result(noDelay), redlatch.ErrClosed)
+		w.release(other.granted(fewRoundTrips))
 
 		before := p.calls(anyScript)
 		w.wantNoError(lease.Release(w.ctx))
 		w.wantNoError(p.Close())
 		w.wantError(w.tryLockError(k.lock(p)), redlatch.ErrClosed)
-		w.wantError(w.wait(k.lock(p)).result(atOnce), redlatch.ErrClosed)
+		w.wantError(w.wait(k.lock(p)).result(noDelay), redlatch.ErrClosed)
 		wantEqual(w, "calls after Close", p.calls(anyScript), before)
 	})
 }
@@ -42,7 +42,7 @@ func TestCloseWaitsForEveryNode(t *testing.T) {
 		w.wait(p.writer())
 		w.lock(p.mutex())
 
-		w.check(p.Close())
+		w.mustSucceed(p.Close())
 		for _, n := range w.nodes {
 			wantEqual(w, "the process's keys", n.do("EXISTS", "m", writer.queueKey()), any(0))
 			wantEqual(w, "subscriptions", n.Subscriptions(), 0)
@@ -59,8 +59,8 @@ func TestLockThatIsGrantedDuringCloseIsReleased(t *testing.T) {
 			p.inject("acquire", once, delayReply(100*ms))
 			call := w.waitFor(func(ctx context.Context) (*redlatch.Lease, error) { return method(k.lock(p), ctx) })
 
-			w.check(p.Close())
-			w.wantError(call.result(atOnce), redlatch.ErrClosed)
+			w.mustSucceed(p.Close())
+			w.wantError(call.result(noDelay), redlatch.ErrClosed)
 			w.wantNoKeys()
 		}
 	})
@@ -79,7 +79,7 @@ func TestCloseKeepsTheLockUntilDosFunctionReturns(t *testing.T) {
 		runNamed(t, name, 3, func(w *world) {
 			p := w.newProcess()
 			lease, err := lock(w, p)
-			w.check(err)
+			w.mustSucceed(err)
 			job := w.inBackground(func() error {
 				return lease.Run(w.ctx, func(ctx context.Context) error {
 					<-ctx.Done()
@@ -91,9 +91,9 @@ func TestCloseKeepsTheLockUntilDosFunctionReturns(t *testing.T) {
 
 			start := time.Now()
 			w.wantNoError(p.Close())
-			w.wantNoError(job.result(atOnce))
-			w.release(next.granted(promptly))
-			wantBetween(w, "the next holder's wait", next.returnedAt.Sub(start), time.Second, time.Second+promptly)
+			w.wantNoError(job.result(noDelay))
+			w.release(next.granted(fewRoundTrips))
+			wantBetween(w, "the next holder's wait", next.returnedAt.Sub(start), time.Second, time.Second+fewRoundTrips)
 		})
 	}
 }
@@ -116,7 +116,7 @@ func TestCloseLeavesAFixedTTLToExpire(t *testing.T) {
 	runAllKinds(t, func(w *world, k kind) {
 		p, events := w.newObservedProcess(redlatch.Options{})
 		lease := w.lock(w.withTTL(k.lock(p), time.Minute))
-		w.check(p.Close())
+		w.mustSucceed(p.Close())
 		w.wantEnded(lease, redlatch.ErrReleased, redlatch.ErrClosed)
 		wantEqual(w, "the reason", events.only(observe.Released).Reason, observe.Closed)
 
@@ -134,14 +134,14 @@ func TestShutdownWaitsForLeasesAndRefusesNewOnes(t *testing.T) {
 		waiting := w.wait(k.rival(p))
 
 		shutdown := w.inBackground(func() error { return p.Shutdown(w.ctx) })
-		w.wantError(waiting.result(atOnce), redlatch.ErrClosed)
+		w.wantError(waiting.result(noDelay), redlatch.ErrClosed)
 		w.wantError(w.tryLockError(p.Mutex("other")), redlatch.ErrClosed)
 		time.Sleep(2 * expiry)
 		w.wantLive(lease)
 		w.wantWaiting(shutdown)
 
 		w.release(lease)
-		w.wantNoError(shutdown.result(atOnce))
+		w.wantNoError(shutdown.result(noDelay))
 		w.wantNoKeys()
 	})
 }
@@ -154,7 +154,7 @@ func TestShutdownThatTimesOutLeavesLeasesAlive(t *testing.T) {
 		time.Sleep(2 * expiry)
 		w.wantLive(lease)
 
-		w.check(p.Close())
+		w.mustSucceed(p.Close())
 		w.wantEnded(lease, redlatch.ErrReleased, redlatch.ErrClosed)
 		w.wantFree(w.newProcess().mutex())
 	})
@@ -187,7 +187,7 @@ func TestCloseAbandonsNothingAfterARetransmittedAcquire(t *testing.T) {
 		p.inject("acquire", once, dropRequest)
 		w.wantFree(p.mutex())
 
-		w.check(p.Close())
+		w.mustSucceed(p.Close())
 		wantEqual(w, "abandoned releases", len(events.of(observe.Abandoned)), 0)
 	})
 }

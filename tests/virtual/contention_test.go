@@ -50,7 +50,7 @@ func TestContendingProcessesAreServedEvenly(t *testing.T) {
 		{"five nodes", 5, healthy, roundTrip},
 		{"one of three hung", 3, func(w *world, _ int, _ *process) { w.nodes[0].Pause() }, roundTrip},
 		{"one of five hung", 5, func(w *world, _ int, _ *process) { w.nodes[0].Pause() }, roundTrip},
-		{"a stale key", 3, func(w *world, _ int, _ *process) { w.nodes[0].plantHolder(mutex, expiry) }, roundTrip},
+		{"a stale key", 3, func(w *world, _ int, _ *process) { w.nodes[0].storeForeignHolder(mutex, expiry) }, roundTrip},
 		{"one link cut", 3, func(_ *world, i int, p *process) { p.conns[0].link.Cut(i == 0) }, roundTrip},
 		{"each process near another node", 3, func(_ *world, i int, p *process) {
 			p.setRoundTrip(5 * ms)
@@ -82,7 +82,7 @@ func TestContentionBesideADistantNodeIsSlowerButFair(t *testing.T) {
 		for _, p := range all {
 			p.conns[2].setRoundTrip(distance)
 		}
-		result := w.contend(2*time.Second, promptly, mutexesOf(all)...)
+		result := w.contend(2*time.Second, fewRoundTrips, mutexesOf(all)...)
 		w.wantEven(result)
 		wantBetween(w, "grants", result.total, int(2*time.Second/distance), 200)
 	})
@@ -104,7 +104,7 @@ func TestUndecidedRoundDoesNotWaitForAHungNode(t *testing.T) {
 			w.wantNoError(err)
 			w.wantNoError(lease.Release(w.ctx))
 		})
-		wantBetween(w, "the time for two rounds", took, promptly, 2*promptly)
+		wantBetween(w, "the time for two rounds", took, fewRoundTrips, 2*fewRoundTrips)
 	})
 }
 
@@ -115,7 +115,7 @@ func TestProcessesMayListTheNodesInAnyOrder(t *testing.T) {
 			rotated := func(conns []*conn) []core.Scripter { return fullAdapter(slices.Concat(conns[i:], conns[:i])) }
 			all = append(all, w.newProcessOn(rotated, redlatch.Options{}))
 		}
-		w.wantEven(w.contend(time.Second, promptly, mutexesOf(all)...))
+		w.wantEven(w.contend(time.Second, fewRoundTrips, mutexesOf(all)...))
 	})
 }
 
@@ -147,7 +147,7 @@ func TestUncontendedLockTakesOneRoundTripEachWay(t *testing.T) {
 		p.conns[0].setRoundTrip(time.Second)
 		if len(w.nodes) > 1 {
 			took := timed(func() { w.wantFree(k.lock(p)) })
-			wantBetween(w, "the time beside a slow node", took, 0, 3*promptly)
+			wantBetween(w, "the time beside a slow node", took, 0, 3*fewRoundTrips)
 		}
 	}, 1, 3, 5)
 }
@@ -165,7 +165,7 @@ func TestOneOfSeveralSimultaneousTryLocksWins(t *testing.T) {
 		var winners atomic.Int64
 		for range rounds {
 			concurrently(len(processes), func(i int) {
-				lease, err := w.refereed(processes[i].mutex()).TryLock(w.ctx)
+				lease, err := w.checked(processes[i].mutex()).TryLock(w.ctx)
 				if err != nil {
 					w.wantError(err, redlatch.ErrNotAcquired)
 					return
@@ -193,15 +193,15 @@ func TestContentionBesideAFailedNodeIsReportedAsContention(t *testing.T) {
 			var granted, refused atomic.Int64
 			concurrently(len(processes), func(i int) {
 				for range 15 {
-					lease, err := w.refereed(processes[i].mutex()).TryLock(w.ctx)
+					lease, err := w.checked(processes[i].mutex()).TryLock(w.ctx)
 					if err != nil {
 						refused.Add(1)
 						w.wantError(err, redlatch.ErrNotAcquired)
-						time.Sleep(promptly)
+						time.Sleep(fewRoundTrips)
 						continue
 					}
 					granted.Add(1)
-					time.Sleep(promptly)
+					time.Sleep(fewRoundTrips)
 					w.release(lease)
 				}
 			})
@@ -221,7 +221,7 @@ func TestGoroutinesOfAProcessShareOneQueueEntry(t *testing.T) {
 		wantBetween(w, "calls per node", p.calls("acquire")/len(w.nodes), 1, 1+len(w.nodes))
 
 		w.release(lease)
-		w.wantServedInOrder(queue, promptly)
+		w.wantServedInOrder(queue, fewRoundTrips)
 	}, 1, 3)
 }
 
@@ -233,9 +233,9 @@ func TestCallerThatGivesUpDoesNotCostItsProcessTheTurn(t *testing.T) {
 		remaining := w.wait(k.rival(p))
 
 		departing.cancel()
-		w.wantError(departing.result(atOnce), context.Canceled, redlatch.ErrNotAcquired)
+		w.wantError(departing.result(noDelay), context.Canceled, redlatch.ErrNotAcquired)
 		w.release(lease)
-		w.wantServedInOrder([]*waiter{remaining, other}, promptly)
+		w.wantServedInOrder([]*waiter{remaining, other}, fewRoundTrips)
 	})
 }
 
@@ -285,15 +285,15 @@ func (w *world) holdWithWaiter(first, second redlatch.Locker) (*redlatch.Lease, 
 	blocker := w.lock(w.newProcess().mutex())
 	holder, next := w.wait(first), w.wait(second)
 	w.wantNoError(blocker.Release(w.ctx))
-	return holder.granted(promptly), next
+	return holder.granted(fewRoundTrips), next
 }
 
 func TestLostLockIsNotPassedOn(t *testing.T) {
 	runOn1And3(t, func(w *world) {
 		p := w.newProcess()
 		lease, next := w.holdWithWaiter(p.mutex(), p.mutex())
-		time.Sleep(promptly)
-		w.eachNode(func(n *node) { n.plantHolder(mutex, time.Second) })
+		time.Sleep(fewRoundTrips)
+		w.eachNode(func(n *node) { n.storeForeignHolder(mutex, time.Second) })
 
 		w.wantError(lease.Confirm(w.ctx), redlatch.ErrLost)
 		w.wantError(lease.Release(w.ctx), redlatch.ErrLost)
@@ -309,7 +309,7 @@ func (w *world) streamCallers(n int, gap, limit time.Duration, l redlatch.Locker
 	var wg sync.WaitGroup
 	for i := range errs {
 		wg.Go(func() {
-			errs[i] = redlatch.Do(w.withTimeout(limit), w.refereed(l), func(context.Context) error { return nil })
+			errs[i] = redlatch.Do(w.withTimeout(limit), w.checked(l), func(context.Context) error { return nil })
 		})
 		time.Sleep(gap)
 	}
@@ -331,7 +331,7 @@ func TestCallersThatTimeOutTogetherBlameSilentNodes(t *testing.T) {
 		p := w.newProcess()
 		w.wantFree(p.mutex())
 		w.eachNode((*node).Pause)
-		for _, err := range w.streamCallers(100, promptly, 500*ms, p.mutex()) {
+		for _, err := range w.streamCallers(100, fewRoundTrips, 500*ms, p.mutex()) {
 			w.wantError(err, redlatch.ErrNotRun, errNode, redlatch.ErrTimeout, context.DeadlineExceeded)
 		}
 	})
@@ -369,7 +369,7 @@ func (w *world) grantsWithTimeouts(duration, hold, limit time.Duration, lockers 
 	concurrently(len(lockers), func(i int) {
 		random := rand.New(rand.NewPCG(*seed, uint64(i)))
 		for time.Now().Before(end) {
-			lease, err := w.refereed(redlatch.Within(lockers[i], limit)).Lock(w.ctx)
+			lease, err := w.checked(redlatch.Within(lockers[i], limit)).Lock(w.ctx)
 			if err != nil {
 				time.Sleep(time.Duration(random.Int64N(int64(limit))))
 				continue
@@ -405,7 +405,7 @@ func TestOverloadedLockKeepsServingProcessesWithEqualTimeouts(t *testing.T) {
 	})
 }
 
-// The referee does the judging. Package sim does the same at length.
+// The only assertions are those that apply to every test, such as checkExclusion. Package sim has longer runs.
 func TestLocksStayExclusiveUnderRandomFaults(t *testing.T) {
 	skipIfShort(t)
 	for _, nodes := range []int{1, 3} {
@@ -424,7 +424,7 @@ func TestLocksStayExclusiveUnderRandomFaults(t *testing.T) {
 				p := w.newProcessWith(redlatch.Options{Expiry: 2 * time.Second})
 				processes = append(processes, p)
 				s, err := p.Semaphore("permits", 2)
-				w.check(err)
+				w.mustSucceed(err)
 				lockers = append(lockers, p.mutex(), redlatch.Within(p.mutex(), 0))
 				lockers = append(lockers, p.reader(), p.writer(), s.Locker())
 			}
@@ -454,7 +454,7 @@ func (w *world) lockAtRandom(ctx context.Context, l redlatch.Locker, random *ran
 		return time.Duration(1+random.Int64N(int64(limit))) >> random.IntN(8)
 	}
 	for ; ctx.Err() == nil; time.Sleep(upTo(2 * time.Second)) {
-		lease, err := w.refereed(redlatch.Within(l, upTo(10*time.Second))).Lock(ctx)
+		lease, err := w.checked(redlatch.Within(l, upTo(10*time.Second))).Lock(ctx)
 		if err == nil {
 			grants++
 			time.Sleep(upTo(time.Second))
@@ -471,8 +471,8 @@ func TestElectionHasOneLeaderAtATime(t *testing.T) {
 			lease  *redlatch.Lease
 		}
 		terms := make(chan term, 10)
-		stand := func(p *process) {
-			err := election.Run(w.ctx, w.refereed(p.mutex()), func(ctx context.Context) error {
+		campaign := func(p *process) {
+			err := election.Run(w.ctx, w.checked(p.mutex()), func(ctx context.Context) error {
 				lease, _ := redlatch.FromContext(ctx)
 				terms <- term{p, lease}
 				<-ctx.Done()
@@ -482,10 +482,10 @@ func TestElectionHasOneLeaderAtATime(t *testing.T) {
 				w.Errorf("election.Run: %v", err)
 			}
 		}
-		for range 3 { // each process stands twice, but two terms must never share an acquisition
+		for range 3 { // each process runs two candidates, but two terms must never share an acquisition
 			p := w.newProcessWith(rarelyPolls)
-			go stand(p)
-			go stand(p)
+			go campaign(p)
+			go campaign(p)
 		}
 
 		observer := w.newProcess()
@@ -496,7 +496,7 @@ func TestElectionHasOneLeaderAtATime(t *testing.T) {
 			wantEqual(w, "further leaders", len(terms), 0)
 
 			state, err := admin.Inspect(w.ctx, observer.mutex())
-			w.check(err)
+			w.mustSucceed(err)
 			wantEqual(w, "the term's token on the nodes", state.Holders[0].Token, current.lease.Token())
 			current.leader.kill()
 		}

@@ -57,7 +57,7 @@ func TestWaiterKeepsItsPositionIfItsFirstCallRunsTwice(t *testing.T) {
 		queue := []*waiter{w.wait(k.rival(p)), w.wait(k.rival(w.newProcess()))}
 		time.Sleep(time.Second)
 		w.release(lease)
-		w.wantServedInOrder(queue, promptly)
+		w.wantServedInOrder(queue, fewRoundTrips)
 	}, 1)
 }
 
@@ -76,7 +76,7 @@ func TestOwnRetryOfAReleaseIsNotALoss(t *testing.T) {
 				p.inject("release", once, lose)
 				w.release(lease)
 				wantEqual(w, "releases", p.calls("release"), 2*len(w.nodes))
-				w.release(next.granted(atOnce))
+				w.release(next.granted(noDelay))
 			})
 		})
 	}
@@ -101,9 +101,9 @@ func TestLateCallsDoNotAffectTheNextHolder(t *testing.T) {
 	runAllKinds(t, func(w *world, k kind) {
 		former := w.newProcess()
 		lease := w.lock(w.withTTL(k.lock(former), time.Second))
-		w.check(lease.Confirm(w.ctx))
-		w.check(lease.Extend(w.ctx, 100*ms))
-		w.check(lease.HoldAtLeast(w.ctx, 50*ms))
+		w.mustSucceed(lease.Confirm(w.ctx))
+		w.mustSucceed(lease.Extend(w.ctx, 100*ms))
+		w.mustSucceed(lease.HoldAtLeast(w.ctx, 50*ms))
 		w.release(lease)
 		time.Sleep(100 * ms)
 
@@ -123,10 +123,10 @@ func TestLateExtensionDoesNotResurrectTheLock(t *testing.T) {
 	runAllKinds(t, func(w *world, k kind) {
 		p := w.newProcess()
 		lease := w.lock(w.withTTL(k.lock(p), time.Minute))
-		w.check(lease.Extend(w.ctx, time.Minute))
+		w.mustSucceed(lease.Extend(w.ctx, time.Minute))
 		w.release(lease)
 		lease = w.lock(k.lock(p))
-		w.check(lease.Confirm(w.ctx))
+		w.mustSucceed(lease.Confirm(w.ctx))
 		w.release(lease)
 
 		w.replay(p.sentCalls("extend"))
@@ -139,9 +139,9 @@ func TestLateCallsNeverShortenTheTTL(t *testing.T) {
 	runAllKinds(t, func(w *world, k kind) {
 		p := w.newProcess()
 		lease := w.lock(k.lock(p))
-		w.check(lease.Confirm(w.ctx))
-		w.check(lease.HoldAtLeast(w.ctx, 100*time.Second))
-		time.Sleep(promptly)
+		w.mustSucceed(lease.Confirm(w.ctx))
+		w.mustSucceed(lease.HoldAtLeast(w.ctx, 100*time.Second))
+		time.Sleep(fewRoundTrips)
 
 		w.replay(p.conns[0].sentCalls("extend")[:1])
 		w.replay(p.sentCalls("acquire"))
@@ -162,9 +162,9 @@ func TestCanceledAttemptLeavesNothingBehind(t *testing.T) {
 				lock := k.lock(p)
 				for _, call := range []func(context.Context) (*redlatch.Lease, error){lock.Lock, lock.TryLock} {
 					start := time.Now()
-					_, err := call(w.withTimeout(promptly))
+					_, err := call(w.withTimeout(fewRoundTrips))
 					w.wantError(err, context.DeadlineExceeded, errNode, redlatch.ErrTimeout)
-					wantEqual(w, "the time that the call took", time.Since(start), promptly)
+					wantEqual(w, "the time that the call took", time.Since(start), fewRoundTrips)
 
 					time.Sleep(100 * ms)
 					w.wantNoKeys()
@@ -183,7 +183,7 @@ func TestTryLockIsNotRefusedByItsOwnCanceledAttempt(t *testing.T) {
 		lock := k.lock(p)
 		for _, call := range []func(context.Context) (*redlatch.Lease, error){lock.Lock, lock.TryLock} {
 			p.inject("acquire", once, delayReply(50*ms))
-			_, err := call(w.withTimeout(promptly))
+			_, err := call(w.withTimeout(fewRoundTrips))
 			w.wantError(err, context.DeadlineExceeded, errNode, redlatch.ErrTimeout)
 			w.wantFree(k.rival(p))
 		}
@@ -197,7 +197,7 @@ func TestTryLockIsNotRefusedByItsOwnDepartedWaiter(t *testing.T) {
 		departing := w.wait(k.lock(p))
 		p.inject("release", once, delayRequest(50*ms))
 		departing.cancel()
-		w.wantError(departing.result(atOnce), context.Canceled, redlatch.ErrNotAcquired)
+		w.wantError(departing.result(noDelay), context.Canceled, redlatch.ErrNotAcquired)
 
 		w.release(lease)
 		w.wantFree(k.rival(p))
@@ -293,7 +293,7 @@ func TestReleaseWithAnEndedContextContinuesInTheBackground(t *testing.T) {
 		took := timed(func() { w.wantError(lease.Release(w.canceled()), context.Canceled) })
 		wantEqual(w, "the time that Release took", took, 0)
 
-		time.Sleep(promptly)
+		time.Sleep(fewRoundTrips)
 		w.wantNoKeys()
 	})
 }
@@ -305,12 +305,12 @@ func TestReleaseWaitsForStalledNodesUntilTimeout(t *testing.T) {
 		w.eachNode((*node).Pause)
 		time.AfterFunc(time.Second, func() { w.eachNode((*node).Resume) })
 		took := timed(func() { w.wantNoError(lease.Release(w.ctx)) })
-		wantBetween(w, "the time for a release during a brief stall", took, time.Second, time.Second+promptly)
+		wantBetween(w, "the time for a release during a brief stall", took, time.Second, time.Second+fewRoundTrips)
 
 		lease = w.lock(p.mutex())
 		w.eachNode((*node).Pause)
 		took = timed(func() { w.wantError(lease.Release(w.ctx), errNode, redlatch.ErrTimeout) })
-		wantBetween(w, "the time until Release gave up", took, timeout, timeout+promptly)
+		wantBetween(w, "the time until Release gave up", took, timeout, timeout+fewRoundTrips)
 	})
 }
 
@@ -332,7 +332,7 @@ func TestCloseCleansUpAStrayAcquire(t *testing.T) {
 		w.wantFree(k.lock(p))
 		p.inject("acquire", once, delayRequest(500*ms))
 		w.wantFree(k.lock(p))
-		w.check(p.Close())
+		w.mustSucceed(p.Close())
 
 		time.Sleep(time.Second)
 		w.wantFree(k.rival(w.newProcess()))

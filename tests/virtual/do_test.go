@@ -143,7 +143,7 @@ var doOutcomes = []struct {
 	{
 		name: "the lease is revoked",
 		fn: func(c *doCall, ctx context.Context) error {
-			c.check(admin.Revoke(c.ctx, c.lock, c.inspect(c.lock).Holders[0].ID))
+			c.mustSucceed(admin.Revoke(c.ctx, c.lock, c.inspect(c.lock).Holders[0].ID))
 			return untilCanceled(c, ctx)
 		},
 		outcome: unprotected, want: []error{redlatch.ErrLost, redlatch.ErrRevoked},
@@ -164,7 +164,7 @@ var doOutcomes = []struct {
 	{
 		name: "the lock is busy",
 		setUp: func(c *doCall) {
-			c.eachNode(func(n *node) { n.plantHolder(mutex, time.Second) })
+			c.eachNode(func(n *node) { n.storeForeignHolder(mutex, time.Second) })
 			c.lock = redlatch.Within(c.lock, 0)
 		},
 		outcome: notRun, want: []error{redlatch.ErrNotRun, redlatch.ErrNotAcquired},
@@ -172,7 +172,7 @@ var doOutcomes = []struct {
 	{
 		name: "the lock stays busy until the context ends",
 		setUp: func(c *doCall) {
-			c.eachNode(func(n *node) { n.plantHolder(mutex, 2*time.Second) })
+			c.eachNode(func(n *node) { n.storeForeignHolder(mutex, 2*time.Second) })
 			c.ctx = c.withTimeout(time.Second)
 		},
 		outcome: notRun, want: []error{redlatch.ErrNotRun, redlatch.ErrNotAcquired, context.DeadlineExceeded},
@@ -194,7 +194,7 @@ var doOutcomes = []struct {
 	},
 	{
 		name:    "the provider is closed",
-		setUp:   func(c *doCall) { c.check(c.p.Close()) },
+		setUp:   func(c *doCall) { c.mustSucceed(c.p.Close()) },
 		outcome: notRun, want: []error{redlatch.ErrNotRun, redlatch.ErrClosed},
 	},
 	{
@@ -236,7 +236,7 @@ func TestDoOutcomes(t *testing.T) {
 
 				outcome := notRun
 				err := redlatch.Do(c.ctx, c.lock, func(ctx context.Context) error {
-					time.Sleep(promptly)
+					time.Sleep(fewRoundTrips)
 					outcome = unprotected
 					err := tt.fn(c, ctx)
 
@@ -285,7 +285,7 @@ func TestDoReportsAFailedReleaseToTheObserver(t *testing.T) {
 	run(t, 1, func(w *world) {
 		p, events := w.newObservedProcess(redlatch.Options{})
 		p.inject("release", once, failWith(errRefused))
-		w.check(redlatch.Do(w.ctx, p.mutex(), func(context.Context) error { return nil }))
+		w.mustSucceed(redlatch.Do(w.ctx, p.mutex(), func(context.Context) error { return nil }))
 		w.wantError(events.only(observe.Released).Err, errNode)
 	})
 }
@@ -295,7 +295,7 @@ func TestDoReturnsByItsDeadlineWhenTheNodesStall(t *testing.T) {
 		p := w.newProcess()
 		took := timed(func() {
 			w.wantNoError(redlatch.Do(w.withTimeout(time.Second), k.lock(p), func(context.Context) error {
-				time.Sleep(promptly)
+				time.Sleep(fewRoundTrips)
 				w.eachNode((*node).Pause)
 				return nil
 			}))
@@ -305,7 +305,7 @@ func TestDoReturnsByItsDeadlineWhenTheNodesStall(t *testing.T) {
 		// Close waits for the release that Do has left running.
 		time.AfterFunc(time.Second, func() { w.eachNode((*node).Resume) })
 		took = timed(func() { w.wantNoError(p.Close()) })
-		wantBetween(w, "the time that Close took", took, time.Second, time.Second+promptly)
+		wantBetween(w, "the time that Close took", took, time.Second, time.Second+fewRoundTrips)
 		w.wantNoKeys()
 	})
 }

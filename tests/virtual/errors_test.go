@@ -49,7 +49,7 @@ func TestFailingNodesAreNotMistakenForContention(t *testing.T) {
 					w.wantError(err, errNode)
 					var nodeErr *redlatch.NodeError
 					wantEqual(w, "Temporary", errors.As(err, &nodeErr) && nodeErr.Temporary(), tt.temporary)
-					w.check(p.Close())
+					w.mustSucceed(p.Close())
 				}
 			}, 1, 3)
 		})
@@ -63,7 +63,7 @@ func TestWaitForReadyWaitsOutOnlyTemporaryFailures(t *testing.T) {
 			recoverNode := p.inject("acquire", always, tt.fault)
 			call := w.wait(redlatch.WaitForReady(p.mutex()))
 			if !tt.temporary {
-				w.wantError(call.result(atOnce), errNode)
+				w.wantError(call.result(noDelay), errNode)
 				return
 			}
 
@@ -82,7 +82,7 @@ func TestWaiterStopsWhenItsRedisClientIsClosed(t *testing.T) {
 		p := w.newProcess()
 		next := w.wait(redlatch.WaitForReady(k.lock(p)))
 		p.inject(anyScript, always, failWith(core.ErrClosed))
-		w.wantError(next.result(maxPoll+promptly), errNode, redlatch.ErrClosed)
+		w.wantError(next.result(maxPoll+fewRoundTrips), errNode, redlatch.ErrClosed)
 
 		time.Sleep(time.Minute)
 		wantEqual(w, "tries to leave the queue", p.calls("release"), len(w.nodes))
@@ -139,7 +139,7 @@ func TestPermissionErrorNamesTheCommandAndTheKeys(t *testing.T) {
 func TestKeyOfTheWrongTypeIsReportedAtOnce(t *testing.T) {
 	runAllKinds(t, func(w *world, k kind) {
 		w.doAll("SET", k.stateKey(), "another program's data", "PX", "60000")
-		err := w.wait(redlatch.WaitForReady(k.lock(w.newProcess()))).result(atOnce)
+		err := w.wait(redlatch.WaitForReady(k.lock(w.newProcess()))).result(noDelay)
 		w.wantError(err, errNode)
 		w.wantMessage(err, "WRONGTYPE", k.holdersKey, k.stateKey())
 	})
@@ -166,7 +166,7 @@ func TestPingReportsWhetherLocksWork(t *testing.T) {
 		runNamed(t, name, 3, func(w *world) {
 			p := w.newProcess()
 			concurrently(5, func(int) { w.wantNoError(p.Ping(w.ctx)) })
-			time.Sleep(promptly)
+			time.Sleep(fewRoundTrips)
 			w.wantNoKeys()
 
 			w.nodes[0].StartRejecting(trouble)
@@ -175,7 +175,7 @@ func TestPingReportsWhetherLocksWork(t *testing.T) {
 			w.wantError(p.Ping(w.ctx), errNode)
 
 			w.cluster.Heal()
-			w.check(p.Shutdown(w.ctx))
+			w.mustSucceed(p.Shutdown(w.ctx))
 			w.wantError(p.Ping(w.ctx), redlatch.ErrClosed)
 		})
 	}

@@ -48,7 +48,7 @@ func TestLockNeedsAMajority(t *testing.T) {
 					w.wantBusy(p.mutex())
 				}
 				wantEqual(w, "the attempt has left a holder", n.exists("m"), false)
-				n.plantHolder(mutex, time.Minute)
+				n.storeForeignHolder(mutex, time.Minute)
 			}
 			w.wantBusy(p.mutex())
 		})
@@ -63,12 +63,12 @@ func TestLockDoesNotWaitForALeaseInItsOwnContext(t *testing.T) {
 		lockUnder := func(ctx context.Context) *waiter {
 			return w.waitFor(func(context.Context) (*redlatch.Lease, error) { return k.rival(p).Lock(ctx) })
 		}
-		w.wantError(lockUnder(ctx).result(atOnce), redlatch.ErrDeadlock)
+		w.wantError(lockUnder(ctx).result(noDelay), redlatch.ErrDeadlock)
 
 		next := lockUnder(redlatch.WithoutLeases(ctx))
 		w.release(group)
-		w.release(next.granted(promptly))
-		w.release(lockUnder(ctx).granted(atOnce))
+		w.release(next.granted(fewRoundTrips))
+		w.release(lockUnder(ctx).granted(noDelay))
 	}, 1)
 }
 
@@ -79,7 +79,7 @@ func TestAnotherLibrarysLockIsNeitherExtendedNorReleased(t *testing.T) {
 		foreign := w.nodes[0].holders(mutex)[0] + "2"
 		w.doAll("SET", "m", foreign, "PX", "20000")
 
-		time.Sleep(cadence + promptly)
+		time.Sleep(cadence + fewRoundTrips)
 		w.wantError(lease.Release(w.ctx), redlatch.ErrLost)
 		for _, n := range w.nodes {
 			wantEqual(w, "the holder", n.do("GET", "m"), any(foreign))
@@ -97,14 +97,14 @@ func TestWaitersQueueBehindAnotherLibrary(t *testing.T) {
 		w.wantWaiting(queue...)
 		wantBetween(w, "calls per node in a minute", w.calls("acquire")/len(w.nodes), 100, 500)
 		w.doAll("DEL", "m")
-		w.wantServedInOrder(queue, maxPoll+promptly)
+		w.wantServedInOrder(queue, maxPoll+fewRoundTrips)
 
 		w.doAll("SET", "m", "a lock with a TTL", "PX", "4000")
 		expiresAt := time.Now().Add(4 * time.Second)
 		queue = w.waitInNewProcesses(2, mutex.lock, rarelyPolls)
 		time.Sleep(time.Until(expiresAt) - ms)
 		w.wantWaiting(queue...)
-		w.wantServedInOrder(queue, promptly)
+		w.wantServedInOrder(queue, fewRoundTrips)
 	})
 }
 
@@ -112,7 +112,7 @@ func TestReadersShareTheLock(t *testing.T) {
 	runOn1And3(t, func(w *world) {
 		a, b := w.newProcess(), w.newProcess()
 		first, err := a.RWMutex("m").RLock(w.ctx)
-		w.check(err)
+		w.mustSucceed(err)
 		second, third := w.lock(a.reader()), w.tryLock(b.reader())
 		wantEqual(w, "a reader's token", first.Token(), 0)
 		wantEqual(w, "a reader's slot", first.Slot(), -1)
@@ -156,7 +156,7 @@ func TestDeadReaderBlocksWritersOnlyForItsOwnExpiry(t *testing.T) {
 
 				next := w.wait(w.newProcessWith(rarelyPolls).writer())
 				w.release(next.granted(tt.dead))
-				wantBetween(w, "the writer's wait", next.returnedAt.Sub(start), tt.dead-ms, tt.dead+2*promptly)
+				wantBetween(w, "the writer's wait", next.returnedAt.Sub(start), tt.dead-ms, tt.dead+2*fewRoundTrips)
 			})
 		})
 	}
@@ -169,7 +169,7 @@ func TestExpiredMemberIsNotExtended(t *testing.T) {
 		n := w.nodes[0]
 		n.do("ZADD", k.holdersKey, "1", n.holders(k)[0])
 
-		time.Sleep(cadence + promptly)
+		time.Sleep(cadence + fewRoundTrips)
 		w.wantEnded(lease, redlatch.ErrLost)
 	}, 1)
 }
@@ -284,7 +284,7 @@ func FuzzNames(f *testing.F) {
 				w.wantFree(b.locksNamed(other)[i])
 				time.Sleep(expiry)
 				w.release(lease)
-				w.release(next.granted(promptly))
+				w.release(next.granted(fewRoundTrips))
 			}
 		})
 	})
@@ -292,7 +292,7 @@ func FuzzNames(f *testing.F) {
 
 func (p *process) locksNamed(name string) []redlatch.Locker {
 	s, err := p.Semaphore(name, 1)
-	p.w.check(err)
+	p.w.mustSucceed(err)
 	return []redlatch.Locker{p.Mutex(name), p.RWMutex(name), s.Locker()}
 }
 
@@ -334,7 +334,7 @@ func TestOnlyMutexesAndSemaphoresCannotShareAName(t *testing.T) {
 			w.wantFree(p.writer())
 
 			wanted := tt.wanted.lock(w.newProcess())
-			for _, err := range []error{w.tryLockError(wanted), w.wait(wanted).result(atOnce)} {
+			for _, err := range []error{w.tryLockError(wanted), w.wait(wanted).result(noDelay)} {
 				w.wantError(err, errNode)
 				w.wantMessage(err, "WRONGTYPE")
 			}

@@ -109,7 +109,7 @@ func TestPartitionedHolderStopsBeforeTheNextOneStarts(t *testing.T) {
 			time.Sleep(time.Until(cutAt))
 			heal := holder.partition()
 
-			time.Sleep(promptly)
+			time.Sleep(fewRoundTrips)
 			deadline := lease.ValidUntil()
 			w.awaitEnd(lease)
 			wantEqual(w, "the end of the lease", time.Now(), deadline)
@@ -137,7 +137,7 @@ func TestExtensionConfirmedAfterTheDeadlineDoesNotReviveTheLease(t *testing.T) {
 
 		p.machine.Step(-time.Hour)
 		w.wantEnded(lease, redlatch.ErrLost)
-		time.Sleep(promptly)
+		time.Sleep(fewRoundTrips)
 		w.wantFree(w.newProcess().mutex())
 	})
 }
@@ -173,7 +173,7 @@ func TestSettingTheWallClockBackDoesNotProlongALease(t *testing.T) {
 		lease := w.lock(p.mutex())
 		p.partition()
 		p.machine.Step(-time.Hour)
-		wantBetween(w, "the rest of the lease", w.awaitEnd(lease), validity-2*promptly, validity)
+		wantBetween(w, "the rest of the lease", w.awaitEnd(lease), validity-2*fewRoundTrips, validity)
 	})
 }
 
@@ -204,15 +204,15 @@ func TestContextsEndBeforeTheReleaseIsSent(t *testing.T) {
 			}
 		}))
 
-		w.check(redlatch.Do(w.ctx, k.lock(p), func(ctx context.Context) error {
+		w.mustSucceed(redlatch.Do(w.ctx, k.lock(p), func(ctx context.Context) error {
 			lease, _ := redlatch.FromContext(ctx)
 			child, cancel := context.WithCancel(ctx)
 			w.Cleanup(cancel)
 			contexts = []context.Context{ctx, child, lease.Context(), lease.Bind(w.ctx)}
-			time.Sleep(promptly)
+			time.Sleep(fewRoundTrips)
 			return nil
 		}))
-		time.Sleep(promptly)
+		time.Sleep(fewRoundTrips)
 	})
 }
 
@@ -224,7 +224,7 @@ func TestContextsEndBeforeTheNextGoroutineGetsTheLock(t *testing.T) {
 		var previous []context.Context
 		concurrently(8, func(int) {
 			for range 50 {
-				w.wantNoError(redlatch.Do(w.ctx, w.refereed(p.mutex()), func(ctx context.Context) error {
+				w.wantNoError(redlatch.Do(w.ctx, w.checked(p.mutex()), func(ctx context.Context) error {
 					for _, earlier := range previous {
 						w.wantError(context.Cause(earlier), redlatch.ErrReleased)
 					}
@@ -254,7 +254,7 @@ func TestWaiterGetsACrashedHoldersLockWhenItExpires(t *testing.T) {
 		}
 		time.Sleep(time.Until(start.Add(cadence + expiry - ms)))
 		w.wantWaiting(queue...)
-		w.wantServedInOrder(queue, promptly)
+		w.wantServedInOrder(queue, fewRoundTrips)
 	})
 }
 
@@ -267,7 +267,7 @@ func TestLeaseCostsOneCallPerNodeAndCadence(t *testing.T) {
 		time.Sleep(60*4*time.Second + time.Second)
 		wantEqual(w, "calls in 60 cadences", p.calls(anyScript)-before, 60*len(w.nodes))
 		for _, n := range w.nodes {
-			wantBetween(w, "the TTL", n.ttl(k.holdersKey), expiry-time.Second-2*promptly, expiry-time.Second)
+			wantBetween(w, "the TTL", n.ttl(k.holdersKey), expiry-time.Second-2*fewRoundTrips, expiry-time.Second)
 		}
 		w.release(lease)
 	})
@@ -281,11 +281,11 @@ func TestLeaseIsLostAtTheFirstExtensionThatFindsItMissing(t *testing.T) {
 			n.do("DEL", k.holdersKey)
 		}
 
-		wantBetween(w, "time until the loss", w.awaitEnd(lease), cadence-2*promptly, cadence)
+		wantBetween(w, "time until the loss", w.awaitEnd(lease), cadence-2*fewRoundTrips, cadence)
 		w.wantEnded(lease, redlatch.ErrLost)
 		wantBetween(w, "validity", time.Until(lease.ValidUntil()), -time.Hour, 0)
 
-		time.Sleep(promptly)
+		time.Sleep(fewRoundTrips)
 		for _, n := range w.nodes {
 			wantEqual(w, "the lock exists", n.exists(k.holdersKey), false)
 		}
@@ -326,7 +326,7 @@ func TestConfirmSendsARequestToTheNodes(t *testing.T) {
 
 		heal := p.partition()
 		w.wantError(lease.Confirm(w.ctx), errNode, redlatch.ErrTimeout)
-		w.wantError(lease.Confirm(w.withTimeout(promptly)), context.DeadlineExceeded, errNode, redlatch.ErrTimeout)
+		w.wantError(lease.Confirm(w.withTimeout(fewRoundTrips)), context.DeadlineExceeded, errNode, redlatch.ErrTimeout)
 		w.wantLive(lease)
 		heal()
 
@@ -347,11 +347,11 @@ func TestReleaseDoesNotWaitForAnExtension(t *testing.T) {
 		p.inject("extend", always, delayRequest(time.Second))
 		var confirmed atomic.Value
 		go func() { confirmed.Store(lease.Confirm(w.ctx)) }()
-		time.Sleep(promptly)
+		time.Sleep(fewRoundTrips)
 
 		took := timed(func() { w.wantNoError(lease.Release(w.ctx)) })
-		wantBetween(w, "the time that Release took", took, 0, promptly)
-		wantBetween(w, "validity", time.Until(lease.ValidUntil()), -promptly, 0)
+		wantBetween(w, "the time that Release took", took, 0, fewRoundTrips)
+		wantBetween(w, "validity", time.Until(lease.ValidUntil()), -fewRoundTrips, 0)
 
 		time.Sleep(2 * time.Second)
 		w.wantError(confirmed.Load().(error), redlatch.ErrReleased)
@@ -363,7 +363,7 @@ func TestRepairRestoresTheLockOnANodeThatLostIt(t *testing.T) {
 	runKinds(t, quorumKinds, func(w *world, k kind) {
 		lease := w.lock(k.lock(w.newProcess()))
 		w.nodes[0].do("DEL", k.holdersKey)
-		time.Sleep(cadence + promptly)
+		time.Sleep(cadence + fewRoundTrips)
 		wantEqual(w, "the holders", fmt.Sprint(w.nodes[0].holders(k)), fmt.Sprint(w.nodes[1].holders(k)))
 
 		w.nodes[1].Crash(sim.KeepNone)
@@ -375,17 +375,17 @@ func TestRepairRestoresTheLockOnANodeThatLostIt(t *testing.T) {
 func TestRepairWaitsForAnotherHolder(t *testing.T) {
 	runKinds(t, quorumKinds, func(w *world, k kind) {
 		n := w.nodes[0]
-		n.plantHolder(k, 4*time.Second)
+		n.storeForeignHolder(k, 4*time.Second)
 		lease := w.tryLock(k.lock(w.newProcess()))
 		next := w.wait(k.rival(w.newProcess()))
 
 		time.Sleep(3 * time.Second)
-		wantEqual(w, "the holders", fmt.Sprint(n.holders(k)), fmt.Sprint([]string{stranger}))
+		wantEqual(w, "the holders", fmt.Sprint(n.holders(k)), fmt.Sprint([]string{foreignID}))
 		time.Sleep(time.Second + maxPoll)
 		wantEqual(w, "the holders", fmt.Sprint(n.holders(k)), fmt.Sprint(w.nodes[1].holders(k)))
 
 		w.release(lease)
-		w.release(next.granted(promptly))
+		w.release(next.granted(fewRoundTrips))
 	}, 3)
 }
 
@@ -393,7 +393,7 @@ func TestRepairWaitsForAnotherHolder(t *testing.T) {
 func TestWaiterBehindARepairGetsAValidTicket(t *testing.T) {
 	run(t, 3, func(w *world) {
 		n := w.nodes[0]
-		n.plantHolder(mutex, time.Minute)
+		n.storeForeignHolder(mutex, time.Minute)
 		w.tryLock(w.newProcess().mutex())
 		onlyFirstNode := func(conns []*conn) []core.Scripter { return fullAdapter(conns[:1]) }
 		w.wait(w.newProcessOn(onlyFirstNode, rarelyPolls).mutex())
@@ -410,7 +410,7 @@ func TestNodeThatFailedTheAcquisitionIsRepairedAtTheNextExtension(t *testing.T) 
 		p.conns[2].setRoundTrip(5 * ms) // it replies after the majority
 		lease := w.lock(k.lock(p))
 
-		time.Sleep(cadence + promptly)
+		time.Sleep(cadence + fewRoundTrips)
 		w.nodes[0].Pause()
 		time.Sleep(2 * expiry)
 		w.release(lease)
@@ -439,7 +439,7 @@ func TestConcurrentConfirmsDelayNeitherEachOtherNorTheRelease(t *testing.T) {
 	runOn1And3(t, func(w *world) {
 		lease := w.lock(w.newProcess().mutex())
 		took := timed(func() { concurrently(callers, func(int) { w.wantNoError(lease.Confirm(w.ctx)) }) })
-		wantBetween(w, "the time for all calls", took, 0, promptly)
+		wantBetween(w, "the time for all calls", took, 0, fewRoundTrips)
 
 		took = timed(func() {
 			concurrently(callers, func(i int) {
@@ -450,6 +450,6 @@ func TestConcurrentConfirmsDelayNeitherEachOtherNorTheRelease(t *testing.T) {
 				}
 			})
 		})
-		wantBetween(w, "the time for all calls and the release", took, 0, promptly)
+		wantBetween(w, "the time for all calls and the release", took, 0, fewRoundTrips)
 	})
 }

@@ -10,7 +10,7 @@ import (
 
 func (p *process) mutexes(names ...string) (lockers []redlatch.Locker) {
 	for _, name := range names {
-		lockers = append(lockers, p.w.refereed(p.Mutex(name)))
+		lockers = append(lockers, p.w.checked(p.Mutex(name)))
 	}
 	return lockers
 }
@@ -18,7 +18,7 @@ func (p *process) mutexes(names ...string) (lockers []redlatch.Locker) {
 func (w *world) lockAll(lockers ...redlatch.Locker) *redlatch.Lease {
 	w.Helper()
 	lease, err := redlatch.LockAll(w.withTimeout(time.Minute), lockers...)
-	w.check(err)
+	w.mustSucceed(err)
 	return lease
 }
 
@@ -53,7 +53,7 @@ func TestLockAllInOppositeOrdersDoesNotDeadlock(t *testing.T) {
 		concurrently(len(orders), func(i int) {
 			for range 10 {
 				lease := w.lockAll(processes[i].mutexes(orders[i]...)...)
-				time.Sleep(promptly)
+				time.Sleep(fewRoundTrips)
 				w.wantNoError(lease.Release(w.ctx))
 			}
 		})
@@ -71,7 +71,7 @@ func TestLockAllThatTimesOutHoldsNothing(t *testing.T) {
 			w.wantError(err, redlatch.ErrNotAcquired, context.DeadlineExceeded)
 		})
 		wantEqual(w, "the time for all members together", took, 300*ms)
-		time.Sleep(promptly)
+		time.Sleep(fewRoundTrips)
 		w.wantFree(other.Mutex("a"))
 		w.wantFree(other.Mutex("b"))
 	})
@@ -115,7 +115,7 @@ func TestLockAllFailsIfAMemberIsLostMeanwhile(t *testing.T) {
 		p := w.newProcess()
 		last := afterLock{p.Mutex("b"), func() {
 			w.doAll("DEL", "a")
-			time.Sleep(cadence + promptly)
+			time.Sleep(cadence + fewRoundTrips)
 		}}
 		_, err := redlatch.LockAll(w.ctx, opaque{p.Mutex("a")}, last)
 		w.wantError(err, redlatch.ErrLost)

@@ -23,14 +23,14 @@ func (p *process) permit() redlatch.Locker { return p.permits(1, 1) }
 
 func (p *process) semaphore(limit int) *redlatch.Semaphore {
 	s, err := p.Semaphore("m", limit)
-	p.w.check(err)
+	p.w.mustSucceed(err)
 	return s
 }
 
 // permits returns a Locker for n permits of a semaphore with the given limit.
 func (p *process) permits(n, limit int) redlatch.Locker {
 	l, err := p.semaphore(limit).LockerN(n)
-	p.w.check(err)
+	p.w.mustSucceed(err)
 	return l
 }
 
@@ -38,7 +38,7 @@ func (p *process) permits(n, limit int) redlatch.Locker {
 func (w *world) with(l redlatch.Locker, opts redlatch.LockOptions) redlatch.Locker {
 	w.Helper()
 	derived, err := core.Innermost(l).(*core.Resource).With(opts)
-	w.check(err)
+	w.mustSucceed(err)
 	return derived
 }
 
@@ -103,22 +103,22 @@ func (n *node) holders(k kind) []string {
 // queue returns the IDs in the node's queue, in order.
 func (n *node) queue(k kind) []string { return n.list("ZRANGE", k.queueKey(), "0", "-1") }
 
-// stranger is the ID of an exclusive holder that belongs to no process.
-const stranger = "write:stranger"
+// foreignID is the ID of an exclusive holder that belongs to no process.
+const foreignID = "write:foreign"
 
-// plantHolder makes stranger hold the lock on the node for ttl.
-func (n *node) plantHolder(k kind, ttl time.Duration) {
+// storeForeignHolder writes the keys by which foreignID holds the lock on the node for ttl.
+func (n *node) storeForeignHolder(k kind, ttl time.Duration) {
 	millis := strconv.FormatInt(ttl.Milliseconds(), 10)
 	if k.name == mutex.name {
-		n.do("SET", k.holdersKey, stranger, "PX", millis)
+		n.do("SET", k.holdersKey, foreignID, "PX", millis)
 		return
 	}
-	n.do("ZADD", k.holdersKey, strconv.FormatInt(n.Clock.Now().Add(ttl).UnixMilli(), 10), stranger)
+	n.do("ZADD", k.holdersKey, strconv.FormatInt(n.Clock.Now().Add(ttl).UnixMilli(), 10), foreignID)
 	n.do("PEXPIRE", k.holdersKey, millis)
 }
 
-// A referee checks that live leases never conflict, and that the tokens of exclusive locks rise.
-type referee struct {
+// A leaseLog records the leases that a test has acquired.
+type leaseLog struct {
 	mu        sync.Mutex
 	holders   map[string][]holder // by the lock's type and name
 	lastToken map[string]int64
@@ -129,21 +129,22 @@ type holder struct {
 	weight int
 }
 
-// admit reports a lease on l to the referee.
-func (w *world) admit(l redlatch.Locker, lease *redlatch.Lease) {
+// checkExclusion records a new lease on l. It checks that no live lease conflicts with it and, if checksTokens is set,
+// that the tokens of an exclusive lock rise.
+func (w *world) checkExclusion(l redlatch.Locker, lease *redlatch.Lease) {
 	w.Helper()
 	resource, ok := core.Innermost(l).(*core.Resource)
 	if !ok {
 		return
 	}
-	spec, r := resource.Spec(), &w.referee
+	spec, log := resource.Spec(), &w.leaseLog
 	name := spec.Type + " " + l.Name()
 
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	live := append(r.holders[name], holder{lease.Context(), spec.Weight})
+	log.mu.Lock()
+	defer log.mu.Unlock()
+	live := append(log.holders[name], holder{lease.Context(), spec.Weight})
 	live = slices.DeleteFunc(live, func(h holder) bool { return h.ctx.Err() != nil })
-	r.holders[name] = live
+	log.holders[name] = live
 
 	weight, hasReader := 0, false
 	for _, h := range live {
@@ -154,34 +155,34 @@ func (w *world) admit(l redlatch.Locker, lease *redlatch.Lease) {
 	}
 
 	if isExclusive := spec.Weight == spec.Capacity; isExclusive && w.checksTokens {
-		if lease.Token() <= r.lastToken[name] {
-			w.Errorf("%s: token %d follows %d", name, lease.Token(), r.lastToken[name])
+		if lease.Token() <= log.lastToken[name] {
+			w.Errorf("%s: token %d follows %d", name, lease.Token(), log.lastToken[name])
 		}
-		r.lastToken[name] = lease.Token()
+		log.lastToken[name] = lease.Token()
 	}
 }
 
-// refereed returns a Locker that reports its leases to the referee.
-func (w *world) refereed(l redlatch.Locker) redlatch.Locker { return refereedLocker{l, w} }
+// checked returns a Locker that calls checkExclusion for each of its leases.
+func (w *world) checked(l redlatch.Locker) redlatch.Locker { return checkedLocker{l, w} }
 
-type refereedLocker struct {
+type checkedLocker struct {
 	redlatch.Locker
 	w *world
 }
 
-func (r refereedLocker) Unwrap() redlatch.Locker { return r.Locker }
+func (c checkedLocker) Unwrap() redlatch.Locker { return c.Locker }
 
-func (r refereedLocker) Lock(ctx context.Context) (*redlatch.Lease, error) {
-	return r.admit(r.Locker.Lock(ctx))
+func (c checkedLocker) Lock(ctx context.Context) (*redlatch.Lease, error) {
+	return c.checkResult(c.Locker.Lock(ctx))
 }
 
-func (r refereedLocker) TryLock(ctx context.Context) (*redlatch.Lease, error) {
-	return r.admit(r.Locker.TryLock(ctx))
+func (c checkedLocker) TryLock(ctx context.Context) (*redlatch.Lease, error) {
+	return c.checkResult(c.Locker.TryLock(ctx))
 }
 
-func (r refereedLocker) admit(lease *redlatch.Lease, err error) (*redlatch.Lease, error) {
+func (c checkedLocker) checkResult(lease *redlatch.Lease, err error) (*redlatch.Lease, error) {
 	if err == nil {
-		r.w.admit(r.Locker, lease)
+		c.w.checkExclusion(c.Locker, lease)
 	}
 	return lease, err
 }
@@ -191,25 +192,25 @@ func (r refereedLocker) admit(lease *redlatch.Lease, err error) (*redlatch.Lease
 // lock calls Lock on a lock that must be free.
 func (w *world) lock(l redlatch.Locker) *redlatch.Lease {
 	w.Helper()
-	lease, err := w.refereed(l).Lock(w.withTimeout(timeout))
-	w.check(err)
-	time.Sleep(promptly)
+	lease, err := w.checked(l).Lock(w.withTimeout(timeout))
+	w.mustSucceed(err)
+	time.Sleep(fewRoundTrips)
 	return lease
 }
 
 // tryLock calls TryLock on a lock that must be free.
 func (w *world) tryLock(l redlatch.Locker) *redlatch.Lease {
 	w.Helper()
-	lease, err := w.refereed(l).TryLock(w.ctx)
-	w.check(err)
-	time.Sleep(promptly)
+	lease, err := w.checked(l).TryLock(w.ctx)
+	w.mustSucceed(err)
+	time.Sleep(fewRoundTrips)
 	return lease
 }
 
 // tryLockError returns the error of TryLock.
 func (w *world) tryLockError(l redlatch.Locker) error {
-	_, err := w.refereed(l).TryLock(w.ctx)
-	time.Sleep(promptly)
+	_, err := w.checked(l).TryLock(w.ctx)
+	time.Sleep(fewRoundTrips)
 	return err
 }
 
@@ -219,7 +220,7 @@ func (w *world) release(leases ...*redlatch.Lease) {
 	for _, lease := range leases {
 		w.wantNoError(lease.Release(w.ctx))
 	}
-	time.Sleep(promptly)
+	time.Sleep(fewRoundTrips)
 }
 
 func (w *world) wantFree(l redlatch.Locker) {
@@ -283,7 +284,7 @@ type waiter struct {
 }
 
 // wait calls Lock on another goroutine, and returns when a nearby process would have joined the queues.
-func (w *world) wait(l redlatch.Locker) *waiter { return w.waitFor(w.refereed(l).Lock) }
+func (w *world) wait(l redlatch.Locker) *waiter { return w.waitFor(w.checked(l).Lock) }
 
 func (w *world) waitFor(lock func(context.Context) (*redlatch.Lease, error)) *waiter {
 	ctx, cancel := context.WithCancel(w.ctx)
@@ -293,7 +294,7 @@ func (w *world) waitFor(lock func(context.Context) (*redlatch.Lease, error)) *wa
 		wt.lease, wt.err = lock(ctx)
 		wt.returnedAt = time.Now()
 	}()
-	time.Sleep(2 * promptly)
+	time.Sleep(2 * fewRoundTrips)
 	return wt
 }
 
@@ -320,7 +321,7 @@ func (wt *waiter) result(limit time.Duration) error {
 // granted returns the waiter's lease, which it must get within limit.
 func (wt *waiter) granted(limit time.Duration) *redlatch.Lease {
 	wt.w.Helper()
-	wt.w.check(wt.result(limit))
+	wt.w.mustSucceed(wt.result(limit))
 	return wt.lease
 }
 
@@ -338,11 +339,11 @@ func (w *world) wantServedInOrder(queue []*waiter, limit time.Duration) {
 	w.Helper()
 	for i, wt := range queue {
 		lease := wt.granted(limit)
-		time.Sleep(promptly)
+		time.Sleep(fewRoundTrips)
 		w.wantWaiting(queue[i+1:]...)
 		w.wantNoError(lease.Release(w.ctx))
 	}
-	time.Sleep(promptly)
+	time.Sleep(fewRoundTrips)
 }
 
 // A contest is the outcome of several callers competing for one lock.
@@ -361,7 +362,7 @@ func (w *world) contend(duration, hold time.Duration, lockers ...redlatch.Locker
 	concurrently(len(lockers), func(i int) {
 		for ctx.Err() == nil {
 			start := time.Now()
-			lease, err := w.refereed(lockers[i]).Lock(ctx)
+			lease, err := w.checked(lockers[i]).Lock(ctx)
 			longestWaits[i] = max(longestWaits[i], time.Since(start))
 			if err != nil {
 				if ctx.Err() == nil {
@@ -394,7 +395,7 @@ func (w *world) tryRepeatedly(l redlatch.Locker) (stop func() int) {
 	go func() {
 		grants := 0
 		for ; ctx.Err() == nil; time.Sleep(5 * ms) {
-			if lease, err := w.refereed(l).TryLock(ctx); err == nil {
+			if lease, err := w.checked(l).TryLock(ctx); err == nil {
 				grants++
 				_ = lease.Release(ctx)
 			}

@@ -34,7 +34,7 @@ func (w *world) newObservedProcess(opts redlatch.Options) (*process, *eventLog) 
 
 // of returns the events of the given kinds, once those that have been emitted so far are delivered.
 func (l *eventLog) of(kinds ...observe.Kind) []observe.Event {
-	time.Sleep(promptly)
+	time.Sleep(fewRoundTrips)
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return slices.DeleteFunc(slices.Clone(l.events), func(e observe.Event) bool {
@@ -74,7 +74,7 @@ func TestObserverFollowsACallAndItsLease(t *testing.T) {
 		ahead.cancel()
 		time.Sleep(time.Second)
 		w.release(lease)
-		lease = next.granted(promptly)
+		lease = next.granted(fewRoundTrips)
 		time.Sleep(cadence)
 		w.release(lease)
 		wantEqual(w, "the events", events.story(), "waiting, moved, moved, notified, acquired, extended, released")
@@ -87,13 +87,13 @@ func TestObserverFollowsACallAndItsLease(t *testing.T) {
 			fmt.Sprint(e.Lock, e.Shared, e.Token, e.Node), fmt.Sprint("m", k.name == reader.name, lease.Token(), -1))
 		wantEqual(w, "a value of the caller's context", e.Context.Value(callerKey{}), any(true))
 		wantEqual(w, "Took", e.Took, next.returnedAt.Sub(start))
-		wantBetween(w, "Waited", e.Waited, e.Took-promptly, e.Took)
-		wantBetween(w, "Validity", e.Validity, validity-promptly, validity)
+		wantBetween(w, "Waited", e.Waited, e.Took-fewRoundTrips, e.Took)
+		wantBetween(w, "Validity", e.Validity, validity-fewRoundTrips, validity)
 
 		wantBetween(w, "Validity before the extension", events.only(observe.Extended).Validity,
-			validity-cadence-promptly, validity-cadence)
+			validity-cadence-fewRoundTrips, validity-cadence)
 		released := events.only(observe.Released)
-		wantBetween(w, "the time held", released.Took, cadence, cadence+promptly)
+		wantBetween(w, "the time held", released.Took, cadence, cadence+fewRoundTrips)
 		wantEqual(w, "the ID", released.ID, e.ID)
 	}, 1)
 }
@@ -112,7 +112,7 @@ func TestObserverSeesAnOutageOnce(t *testing.T) {
 			down := events.only(observe.NodeDown, observe.NodeUp)
 			wantEqual(w, "the node", fmt.Sprint(down.Node, " ", down.Addr), "1 redis-1")
 			wantBetween(w, "the time to notice",
-				down.Time.Sub(start), cadence-2*promptly, cadence+timeout+time.Second)
+				down.Time.Sub(start), cadence-2*fewRoundTrips, cadence+timeout+time.Second)
 			wantBetween(w, "failed extensions", len(events.of(observe.ExtensionFailed)), 3, 5)
 
 			recoverNode()
@@ -147,7 +147,7 @@ func TestObserverLearnsOfARevocationAndOfCallsAfterClose(t *testing.T) {
 		w.wantError(lease.Release(w.ctx), redlatch.ErrLost, redlatch.ErrRevoked)
 		wantEqual(w, "the reason for the loss", events.only(observe.Lost, observe.Released).Reason, observe.Revoked)
 
-		w.check(p.Close())
+		w.mustSucceed(p.Close())
 		w.wantError(w.tryLockError(p.mutex()), redlatch.ErrClosed)
 		wantEqual(w, "the reason for the refusal", events.only(observe.NotAcquired).Reason, observe.Closed)
 	})

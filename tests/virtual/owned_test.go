@@ -26,8 +26,8 @@ func (p *process) owned() *owned.Lock { return owned.New(p.Client(), "m") }
 func (w *world) own(p *process, owner string, ttl time.Duration) owned.Record {
 	w.Helper()
 	record, err := p.owned().Acquire(w.ctx, owner, ttl, []byte(secret))
-	w.check(err)
-	time.Sleep(promptly)
+	w.mustSucceed(err)
+	time.Sleep(fewRoundTrips)
 	return record
 }
 
@@ -57,7 +57,7 @@ func (w *world) wantHeldBy(err error, holder owned.Record, sameOwner bool) {
 func (w *world) wantOwner(want owned.Record) {
 	w.Helper()
 	got, err := w.newProcess().owned().Get(w.ctx)
-	w.check(err)
+	w.mustSucceed(err)
 	w.wantRecord(got, want)
 }
 
@@ -82,7 +82,7 @@ func TestOwnedLockCanBeReleasedByAnotherProcess(t *testing.T) {
 
 				time.Sleep(time.Minute - time.Second)
 				w.wantOwner(record)
-				w.check(w.newProcess().owned().Release(w.ctx, "alice"))
+				w.mustSucceed(w.newProcess().owned().Release(w.ctx, "alice"))
 				w.wantNotLocked()
 				w.wantNoKeys()
 			})
@@ -97,13 +97,13 @@ func TestOwnedLockExpires(t *testing.T) {
 				p, start := w.newProcess(), time.Now()
 				w.own(p, "alice", ttl)
 				record, err := p.owned().Get(w.ctx)
-				w.check(err)
+				w.mustSucceed(err)
 				wantBetween(w, "validity",
-					record.ValidUntil.Sub(start), core.Validity(ttl)-promptly, ttl-promptly/2)
+					record.ValidUntil.Sub(start), core.Validity(ttl)-fewRoundTrips, ttl-fewRoundTrips/2)
 
 				next := w.wait(w.newProcessWith(rarelyPolls).mutex())
 				w.release(next.granted(ttl))
-				wantBetween(w, "the next holder's wait", next.returnedAt.Sub(start), ttl, ttl+2*promptly)
+				wantBetween(w, "the next holder's wait", next.returnedAt.Sub(start), ttl, ttl+2*fewRoundTrips)
 				w.wantNotLocked()
 				wantEqual(w, "the record exists", w.nodes[0].exists(recordKey), false)
 			})
@@ -127,7 +127,7 @@ func TestOwnedLockReportsItsHolder(t *testing.T) {
 
 		time.Sleep(expiry)
 		removed, err := lock.ForceRelease(w.ctx)
-		w.check(err)
+		w.mustSucceed(err)
 		w.wantRecord(removed, record)
 		w.wantNotLocked()
 	})
@@ -149,8 +149,8 @@ func TestOwnedLockAndMutexExcludeEachOther(t *testing.T) {
 		w.wantBusy(p.mutex())
 
 		next := w.wait(w.newProcessWith(rarelyPolls).mutex())
-		w.check(p.owned().Release(w.ctx, "alice"))
-		wantEqual(w, "the token has risen", next.granted(promptly).Token() > record.Token, true)
+		w.mustSucceed(p.owned().Release(w.ctx, "alice"))
+		wantEqual(w, "the token has risen", next.granted(fewRoundTrips).Token() > record.Token, true)
 	})
 }
 
@@ -159,7 +159,7 @@ func TestOwnedLockReportsAnotherLibrarysLockWithoutATTL(t *testing.T) {
 		w.allowsPersistentKey = true
 		w.doAll("SET", "m", "another library")
 		record, err := w.newProcess().owned().Get(w.ctx)
-		w.check(err)
+		w.mustSucceed(err)
 		wantEqual(w, "ValidUntil", record.ValidUntil, time.Time{})
 		w.doAll("DEL", "m")
 	})
@@ -169,7 +169,7 @@ func TestTokenOfAnOwnedLockIsKeptForTokenRetention(t *testing.T) {
 	runOn1And3(t, func(w *world) {
 		p := w.newProcess()
 		record := w.own(p, "alice", time.Minute)
-		w.check(p.owned().Release(w.ctx, "alice"))
+		w.mustSucceed(p.owned().Release(w.ctx, "alice"))
 		time.Sleep(retention - time.Second)
 		w.wantTokenOnMajority(mutex, record.Token)
 		time.Sleep(time.Second)
@@ -186,7 +186,7 @@ func TestRenewSetsALongerOrShorterTTL(t *testing.T) {
 		record, lock := w.own(w.newProcess(), "alice", time.Second), w.newProcess().owned()
 		next := w.wait(w.newProcessWith(rarelyPolls).mutex())
 		renewed, err := lock.Renew(w.ctx, "alice", time.Minute)
-		w.check(err)
+		w.mustSucceed(err)
 		w.wantRecord(renewed, record)
 		w.wantNear("ValidUntil", renewed.ValidUntil, time.Now().Add(core.Validity(time.Minute)))
 
@@ -194,8 +194,8 @@ func TestRenewSetsALongerOrShorterTTL(t *testing.T) {
 		w.wantOwner(record)
 		w.wantTokenOnMajority(mutex, record.Token)
 		renewed, err = lock.Renew(w.ctx, "alice", time.Second)
-		w.check(err)
-		w.release(next.granted(time.Second + promptly))
+		w.mustSucceed(err)
+		w.release(next.granted(time.Second + fewRoundTrips))
 		wantEqual(w, "the next holder came after ValidUntil", next.returnedAt.After(renewed.ValidUntil), true)
 	})
 }
@@ -218,8 +218,8 @@ func TestDelayedCallsDoNotAffectALaterAcquisitionByTheSameOwner(t *testing.T) {
 	runOn1And3(t, func(w *world) {
 		p := w.newProcess()
 		w.own(p, "alice", time.Second)
-		w.check(errorOf(p.owned().Renew(w.ctx, "alice", time.Second)))
-		w.check(p.owned().Release(w.ctx, "alice"))
+		w.mustSucceed(errorOf(p.owned().Renew(w.ctx, "alice", time.Second)))
+		w.mustSucceed(p.owned().Release(w.ctx, "alice"))
 		for _, script := range []string{"commit", "renew"} {
 			w.replay(p.sentCalls(script))
 			w.wantNotLocked()
@@ -247,7 +247,7 @@ func TestFailedAcquireDoesNotReleaseALockThatARetryReliesOn(t *testing.T) {
 	runOn1And3(t, func(w *world) {
 		w.failAfterCommit(time.Second)
 		record, err := w.newProcess().owned().Get(w.ctx)
-		w.check(err)
+		w.mustSucceed(err)
 
 		w.wantHeldBy(errorOf(w.newProcess().owned().Acquire(w.ctx, "alice", time.Hour, nil)), record, true)
 		time.Sleep(time.Minute - time.Second)
@@ -304,7 +304,7 @@ func TestDelayedCallsDoNotUndoALaterRenewal(t *testing.T) {
 		record := w.own(p, "alice", time.Second)
 		p.inject("renew", once, delayRequest(100*ms))
 		short := w.inBackground(func() error { return errorOf(p.owned().Renew(w.ctx, "alice", time.Second)) })
-		w.check(errorOf(other.owned().Renew(w.ctx, "alice", time.Minute)))
+		w.mustSucceed(errorOf(other.owned().Renew(w.ctx, "alice", time.Minute)))
 		w.wantNoError(short.result(time.Second))
 
 		w.replay(p.sentCalls(anyScript))
@@ -317,7 +317,7 @@ func TestDelayedCommitDoesNotUndoAShorterTTL(t *testing.T) {
 	run(t, 1, func(w *world) {
 		p := w.newProcess()
 		w.own(p, "alice", time.Minute)
-		w.check(errorOf(p.owned().Renew(w.ctx, "alice", time.Second)))
+		w.mustSucceed(errorOf(p.owned().Renew(w.ctx, "alice", time.Second)))
 		w.replay(p.sentCalls("commit"))
 		time.Sleep(time.Second)
 		w.wantNotLocked()
@@ -329,10 +329,10 @@ func TestOwnedLockCallsMayRunTwice(t *testing.T) {
 		p := w.newProcess()
 		p.inject(anyScript, always, runTwice)
 		record := w.own(p, "alice", time.Second)
-		w.check(errorOf(p.owned().Renew(w.ctx, "alice", time.Minute)))
+		w.mustSucceed(errorOf(p.owned().Renew(w.ctx, "alice", time.Minute)))
 		time.Sleep(expiry)
 		w.wantOwner(record)
-		w.check(p.owned().Release(w.ctx, "alice"))
+		w.mustSucceed(p.owned().Release(w.ctx, "alice"))
 		w.wantNotLocked()
 	})
 }
@@ -351,7 +351,7 @@ func TestOneOfSeveralSimultaneousOwnersWins(t *testing.T) {
 				}
 			})
 			wantEqual(w, "winners", winners.Load(), 1)
-			w.check(errorOf(processes[0].owned().ForceRelease(w.ctx)))
+			w.mustSucceed(errorOf(processes[0].owned().ForceRelease(w.ctx)))
 			time.Sleep(time.Second)
 		}
 	})
@@ -383,7 +383,7 @@ func TestAcquireThatCannotCommitLeavesNothingBehind(t *testing.T) {
 				p := w.newProcess()
 				p.inject("commit", once, tt.fault(w))
 				w.wantError(errorOf(p.owned().Acquire(w.ctx, "alice", 100*ms, nil)), tt.want)
-				time.Sleep(promptly)
+				time.Sleep(fewRoundTrips)
 				w.wantFree(w.newProcess().mutex())
 			})
 		})
@@ -396,9 +396,9 @@ func TestOwnedLockSurvivesTheLossOfAMinority(t *testing.T) {
 		w.nodes[0].Crash(sim.KeepNone)
 		record := w.own(p, "alice", time.Minute)
 		w.nodes[0].Restart(0)
-		w.nodes[0].plantHolder(mutex, 100*time.Second)
+		w.nodes[0].storeForeignHolder(mutex, 100*time.Second)
 		w.wantOwner(record)
-		w.check(errorOf(p.owned().Renew(w.ctx, "alice", time.Minute)))
+		w.mustSucceed(errorOf(p.owned().Renew(w.ctx, "alice", time.Minute)))
 
 		// With a second node gone, the other two disagree, so neither result has a majority.
 		w.nodes[1].Crash(sim.KeepAll)
@@ -411,7 +411,7 @@ func TestOwnedLockSurvivesTheLossOfAMinority(t *testing.T) {
 		w.wantError(p.owned().Release(w.ctx, "alice"), errNode)
 
 		w.nodes[1].Restart(0)
-		w.check(p.owned().Release(w.ctx, "alice"))
+		w.mustSucceed(p.owned().Release(w.ctx, "alice"))
 		w.wantNotLocked()
 	})
 }
@@ -423,7 +423,7 @@ func TestOwnedLockOnAMinorityIsNotHeld(t *testing.T) {
 		w.nodes[1].do("PEXPIRE", "m", "20000")
 		w.nodes[2].do("PEXPIRE", "m", "10000")
 		record, err := p.owned().Get(w.ctx)
-		w.check(err)
+		w.mustSucceed(err)
 		wantBetween(w, "validity", time.Until(record.ValidUntil), 19*time.Second, 20*time.Second)
 
 		time.Sleep(20 * time.Second)
@@ -437,7 +437,7 @@ func (w *world) leaveStaleLockOn(n *node, p *process, owner string) owned.Record
 	w.Helper()
 	record := w.own(p, owner, time.Minute)
 	n.Crash(sim.KeepAll)
-	w.check(p.owned().Release(w.ctx, owner))
+	w.mustSucceed(p.owned().Release(w.ctx, owner))
 	n.Restart(0)
 	wantEqual(w, "the node still has the lock", n.exists("m"), true)
 	return record
@@ -476,7 +476,7 @@ func TestForceReleaseClearsNodesThatMissedARelease(t *testing.T) {
 		latest := w.own(p, "bob", time.Minute)
 
 		removed, err := p.owned().ForceRelease(w.ctx)
-		w.check(err)
+		w.mustSucceed(err)
 		w.wantRecord(removed, latest)
 		w.eachNode(func(n *node) { wantEqual(w, "the node has the lock", n.exists("m"), false) })
 	})
@@ -500,11 +500,11 @@ func TestOwnedLockCanBeInspectedAndRevoked(t *testing.T) {
 		w.revoke(p.mutex())
 		w.wantError(errorOf(p.owned().Renew(w.ctx, "alice", time.Minute)), owned.ErrNotLocked)
 		w.wantBusy(p.mutex())
-		w.check(p.owned().Release(w.ctx, "alice"))
+		w.mustSucceed(p.owned().Release(w.ctx, "alice"))
 		w.wantFree(p.mutex())
 
 		w.own(p, "alice", time.Minute)
-		w.check(admin.RevokeNow(w.ctx, p.mutex(), w.onlyHolder(p.mutex()).ID))
+		w.mustSucceed(admin.RevokeNow(w.ctx, p.mutex(), w.onlyHolder(p.mutex()).ID))
 		w.wantNotLocked()
 		w.wantOwner(w.own(p, "bob", time.Minute))
 	})
@@ -528,8 +528,8 @@ func TestOwnedLockRejectsInvalidArguments(t *testing.T) {
 		}
 		wantEqual(w, "calls", p.calls(anyScript), 0)
 
-		w.check(errorOf(lock.Acquire(w.ctx, longestOwner, time.Minute, make([]byte, owned.MaxDataSize))))
-		w.check(p.Close())
+		w.mustSucceed(errorOf(lock.Acquire(w.ctx, longestOwner, time.Minute, make([]byte, owned.MaxDataSize))))
+		w.mustSucceed(p.Close())
 		w.wantError(errorOf(lock.Get(w.ctx)), redlatch.ErrClosed)
 		w.wantError(errorOf(lock.Acquire(w.ctx, "alice", time.Minute, nil)), redlatch.ErrClosed)
 	})

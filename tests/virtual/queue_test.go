@@ -21,8 +21,8 @@ func TestWaitersAreServedInOrderOfArrival(t *testing.T) {
 		stop := w.tryRepeatedly(k.rival(w.newProcess()))
 
 		w.release(lease)
-		w.wantServedInOrder(queue[:4], promptly)
-		last := queue[4].granted(promptly)
+		w.wantServedInOrder(queue[:4], fewRoundTrips)
+		last := queue[4].granted(fewRoundTrips)
 		wantEqual(w, "grants to a newcomer", stop(), 0)
 		w.release(last)
 	})
@@ -39,7 +39,7 @@ func TestWaitersThatCannotBeNotifiedKeepTheirTurn(t *testing.T) {
 		stop := w.tryRepeatedly(w.newProcess().mutex())
 
 		w.release(lease)
-		w.wantServedInOrder(queue[:4], 3*tuning.UnsubscribedPollInterval/2+promptly)
+		w.wantServedInOrder(queue[:4], 3*tuning.UnsubscribedPollInterval/2+fewRoundTrips)
 		last := queue[4].granted(2 * tuning.UnsubscribedPollInterval)
 		wantEqual(w, "grants to a newcomer", stop(), 0)
 		w.release(last)
@@ -56,19 +56,19 @@ func TestLockIsReservedForTheNotifiedWaiter(t *testing.T) {
 		w.wantBusy(k.lock(w.newProcess()))
 		second := w.wait(k.rival(w.newProcessWith(rarelyPolls)))
 		slow.machine.Resume()
-		w.wantServedInOrder([]*waiter{first, second}, promptly)
+		w.wantServedInOrder([]*waiter{first, second}, fewRoundTrips)
 	})
 }
 
 // No release hands over a lock that expires, so the newcomer's own call has to.
 func TestNewcomerDoesNotTakeAnExpiredLockFromAWaiter(t *testing.T) {
 	runAllKinds(t, func(w *world, k kind) {
-		w.eachNode(func(n *node) { n.plantHolder(k, time.Minute) })
+		w.eachNode(func(n *node) { n.storeForeignHolder(k, time.Minute) })
 		next := w.wait(k.rival(w.newProcessWith(rarelyPolls)))
 		w.doAll("DEL", k.holdersKey)
 
 		w.wantBusy(k.lock(w.newProcess()))
-		w.release(next.granted(promptly))
+		w.release(next.granted(fewRoundTrips))
 	})
 }
 
@@ -77,10 +77,10 @@ func TestWaiterHoldsTheLockForAFullExpiry(t *testing.T) {
 		lease := w.lock(k.rival(w.newProcess()))
 		next := w.wait(k.lock(w.newProcess()))
 		w.release(lease)
-		lease = next.granted(promptly)
+		lease = next.granted(fewRoundTrips)
 
 		for _, n := range w.nodes {
-			wantBetween(w, "the TTL", n.ttl(k.holdersKey), expiry-2*promptly, expiry)
+			wantBetween(w, "the TTL", n.ttl(k.holdersKey), expiry-2*fewRoundTrips, expiry)
 			wantEqual(w, "holders", len(n.holders(k)), 1)
 			wantEqual(w, "queue keys", n.do("EXISTS", k.queueKey(), k.waitersKey()), any(0))
 		}
@@ -98,7 +98,7 @@ func TestWaitingDoesNotChangeTheHoldersTTL(t *testing.T) {
 		time.Sleep(time.Second)
 
 		for _, n := range w.nodes {
-			wantBetween(w, "the TTL", n.ttl(k.holdersKey)+time.Since(start), expiry-ms, expiry+promptly)
+			wantBetween(w, "the TTL", n.ttl(k.holdersKey)+time.Since(start), expiry-ms, expiry+fewRoundTrips)
 			wantEqual(w, "queue keys", n.do("EXISTS", k.queueKey(), k.waitersKey()), any(0))
 		}
 	})
@@ -112,14 +112,14 @@ func TestWaiterThatMissesItsTurnIsSkipped(t *testing.T) {
 
 		start := time.Now()
 		w.release(lease)
-		lease = second.granted(claimWindow + maxPoll + 2*promptly)
+		lease = second.granted(claimWindow + maxPoll + 2*fewRoundTrips)
 		wantBetween(w, "the second waiter's delay", second.returnedAt.Sub(start), claimWindow, time.Second)
 
 		stalled.machine.Resume()
 		time.Sleep(time.Second)
 		w.wantWaiting(first)
 		w.release(lease)
-		w.release(first.granted(promptly))
+		w.release(first.granted(fewRoundTrips))
 	})
 }
 
@@ -138,7 +138,7 @@ func TestEachDeadWaiterCostsAtMostOneClaimWindow(t *testing.T) {
 		}
 
 		w.release(lease)
-		w.release(next.granted(maxPoll + dead*(claimWindow+2*promptly)))
+		w.release(next.granted(maxPoll + dead*(claimWindow+2*fewRoundTrips)))
 	}, 1, 3)
 }
 
@@ -172,7 +172,7 @@ func TestExpiredWaitersAreSkippedAtOnce(t *testing.T) {
 
 		time.Sleep(maxPoll + timeout)
 		w.release(lease)
-		w.release(next.granted(promptly))
+		w.release(next.granted(fewRoundTrips))
 	})
 }
 
@@ -187,7 +187,7 @@ func TestShortQueueEntryDoesNotExpireALongerOne(t *testing.T) {
 
 		second := w.wait(k.rival(w.newProcess()))
 		w.release(lease)
-		w.wantServedInOrder([]*waiter{first, second}, promptly)
+		w.wantServedInOrder([]*waiter{first, second}, fewRoundTrips)
 	})
 }
 
@@ -205,8 +205,8 @@ func TestCanceledWaiterPassesItsTurnOn(t *testing.T) {
 		second := w.wait(k.rival(w.newProcessWith(rarelyPolls)))
 
 		w.release(lease)
-		w.wantError(first.result(promptly), context.Canceled, redlatch.ErrNotAcquired)
-		w.release(second.granted(promptly))
+		w.wantError(first.result(fewRoundTrips), context.Canceled, redlatch.ErrNotAcquired)
+		w.release(second.granted(fewRoundTrips))
 	})
 }
 
@@ -222,7 +222,7 @@ func TestWaitingWriterStopsLaterReaders(t *testing.T) {
 		w.wantWaiting(queue...)
 
 		w.release(lease)
-		w.wantServedInOrder(queue, promptly)
+		w.wantServedInOrder(queue, fewRoundTrips)
 	})
 }
 
@@ -233,7 +233,7 @@ func TestDepartingWriterLetsTheReadersBehindItIn(t *testing.T) {
 		behind := w.wait(w.newProcessWith(rarelyPolls).reader())
 
 		departing.cancel()
-		w.release(lease, behind.granted(promptly))
+		w.release(lease, behind.granted(fewRoundTrips))
 	})
 }
 
@@ -246,12 +246,12 @@ func TestAdjacentReadersAreServedTogether(t *testing.T) {
 		w.release(lease)
 		var leases []*redlatch.Lease
 		for _, r := range readers {
-			leases = append(leases, r.granted(promptly))
+			leases = append(leases, r.granted(fewRoundTrips))
 		}
 		w.release(leases[1:]...)
 		w.wantWaiting(behind)
 		w.release(leases[0])
-		w.release(behind.granted(promptly))
+		w.release(behind.granted(fewRoundTrips))
 	})
 }
 
@@ -263,9 +263,9 @@ func TestNeitherReadersNorWritersStarve(t *testing.T) {
 				for range 4 {
 					lockers = append(lockers, tt.many.lock(w.newProcess()))
 				}
-				result := w.contend(time.Second, promptly, lockers...)
+				result := w.contend(time.Second, fewRoundTrips, lockers...)
 				w.wantEven(result)
-				wantBetween(w, "the longest wait", result.longestWait, promptly, 5*2*promptly)
+				wantBetween(w, "the longest wait", result.longestWait, fewRoundTrips, 5*2*fewRoundTrips)
 			})
 		})
 	}
@@ -312,7 +312,7 @@ func TestOrderDoesNotDependOnClocks(t *testing.T) {
 			queue = append(queue, w.wait(p.mutex()))
 		}
 		w.release(lease)
-		w.wantServedInOrder(queue, promptly)
+		w.wantServedInOrder(queue, fewRoundTrips)
 	})
 }
 
@@ -328,7 +328,7 @@ func TestWaiterPresentsTheSameTicketToEveryNode(t *testing.T) {
 			wantEqual(w, "the queue", fmt.Sprint(n.queue(mutex)), fmt.Sprint(w.nodes[0].queue(mutex)))
 		}
 		w.release(lease)
-		w.wantServedInOrder(queue, 100*ms+promptly) // a round may wait for the distant node
+		w.wantServedInOrder(queue, 100*ms+fewRoundTrips) // a round may wait for the distant node
 	})
 }
 
@@ -373,8 +373,8 @@ func TestWaitersThatSplitTheNodesSettleSoon(t *testing.T) {
 
 func TestWaiterDoesNotKeepAMinority(t *testing.T) {
 	run(t, 3, func(w *world) {
-		w.nodes[1].plantHolder(mutex, time.Minute)
-		w.nodes[2].plantHolder(mutex, time.Minute)
+		w.nodes[1].storeForeignHolder(mutex, time.Minute)
+		w.nodes[2].storeForeignHolder(mutex, time.Minute)
 		queue := w.waitInNewProcesses(2, mutex.lock, redlatch.Options{})
 		time.Sleep(5 * time.Second)
 
@@ -399,7 +399,7 @@ func TestWaitersAreServedBesideANodeThatMissedARelease(t *testing.T) {
 
 		p.conns[0].link.Cut(true)
 		w.release(lease)
-		w.wantServedInOrder(queue, promptly)
+		w.wantServedInOrder(queue, fewRoundTrips)
 		wantEqual(w, "the stale lock exists", w.nodes[0].exists(k.holdersKey), true)
 	}, 3)
 }
@@ -410,10 +410,10 @@ func TestWaitersAreServedAfterANodeFails(t *testing.T) {
 			lease := w.lock(w.newProcess().mutex())
 			queue := w.waitInNewProcesses(10, mutex.lock, redlatch.Options{})
 			w.release(lease)
-			w.wantServedInOrder(queue[:3], promptly)
+			w.wantServedInOrder(queue[:3], fewRoundTrips)
 
 			fail(w.nodes[0])
-			w.wantServedInOrder(queue[3:], claimWindow+2*promptly)
+			w.wantServedInOrder(queue[3:], claimWindow+2*fewRoundTrips)
 		})
 	}
 }
@@ -448,13 +448,13 @@ func TestWaitersRideOutAnOutage(t *testing.T) {
 
 		w.wantWaiting(queue...)
 		w.release(lease)
-		w.wantServedInOrder(queue, promptly)
+		w.wantServedInOrder(queue, fewRoundTrips)
 	})
 }
 
 func TestWaitersCanceledDuringAnOutageLeaveTheQueueAfterIt(t *testing.T) {
 	runOn1And3(t, func(w *world) {
-		w.eachNode(func(n *node) { n.plantHolder(mutex, time.Minute) })
+		w.eachNode(func(n *node) { n.storeForeignHolder(mutex, time.Minute) })
 		queue := w.waitInNewProcesses(3, mutex.lock, rarelyPolls)
 		w.eachNode(func(n *node) { n.Crash(sim.KeepAll) })
 		for _, wt := range queue {
@@ -480,7 +480,7 @@ func TestWaitersRejoinAnEvictedQueueInOrder(t *testing.T) {
 
 				time.Sleep(2 * maxPoll)
 				w.release(lease)
-				w.wantServedInOrder(queue, promptly)
+				w.wantServedInOrder(queue, fewRoundTrips)
 			})
 		})
 	}
@@ -495,7 +495,7 @@ func TestNotificationBeforeTheSubscriptionIsNotLost(t *testing.T) {
 		next := w.wait(p.mutex())
 		w.release(lease)
 		wantEqual(w, "subscriptions at the release", w.nodes[0].Subscriptions(), 0)
-		w.release(next.granted(2 * promptly))
+		w.release(next.granted(2 * fewRoundTrips))
 	})
 }
 
@@ -508,7 +508,7 @@ func TestWaiterRetriesWhenItsSubscriptionBreaks(t *testing.T) {
 		w.wantWaiting(next)
 
 		disconnect()
-		w.release(next.granted(promptly))
+		w.release(next.granted(fewRoundTrips))
 	})
 }
 
@@ -532,7 +532,7 @@ func TestSilentSubscriptionIsReplaced(t *testing.T) {
 
 		time.Sleep(3*tuning.HeartbeatInterval + time.Second)
 		w.release(lease)
-		w.release(next.granted(promptly))
+		w.release(next.granted(fewRoundTrips))
 		wantEqual(w, "subscriptions", w.nodes[0].Subscriptions(), 1)
 	})
 }
@@ -573,7 +573,7 @@ func TestSubscriptionIsOpenOnlyWhileItIsNeeded(t *testing.T) {
 			next := w.wait(p.mutex())
 			time.Sleep(2 * tuning.SubscriptionIdleTimeout)
 			w.release(lease)
-			w.release(next.granted(promptly))
+			w.release(next.granted(fewRoundTrips))
 			wantEqual(w, "subscriptions just after a wait", w.nodes[0].Subscriptions(), 1)
 
 			before := w.calls(anyScript)

@@ -12,7 +12,7 @@ import (
 func (w *world) wantAvailable(s *redlatch.Semaphore, want int) {
 	w.Helper()
 	got, err := s.Available(w.ctx)
-	w.check(err)
+	w.mustSucceed(err)
 	wantEqual(w, "available permits", got, want)
 }
 
@@ -47,7 +47,7 @@ func TestSemaphoreUsesOnlyTheFirstNode(t *testing.T) {
 	run(t, 3, func(w *world) {
 		p := w.newProcess()
 		lease, err := p.semaphore(2).Acquire(w.ctx)
-		w.check(err)
+		w.mustSucceed(err)
 		time.Sleep(expiry)
 		w.release(lease)
 		wantEqual(w, "calls to the other nodes", p.calls(anyScript)-p.conns[0].calls(anyScript), 0)
@@ -69,7 +69,7 @@ func TestFreePermitsAreAcquiredTogether(t *testing.T) {
 		took := timed(func() { concurrently(callers, func(i int) { slots[w.lock(p.permits(1, 1000)).Slot()]++ }) })
 
 		const roundTrips = callers/tuning.MaxWaitersPerLock + 2
-		wantBetween(w, "the time for all permits", took, 50*ms, roundTrips*60*ms+promptly)
+		wantBetween(w, "the time for all permits", took, 50*ms, roundTrips*60*ms+fewRoundTrips)
 		for _, holders := range slots {
 			wantEqual(w, "holders of a slot", holders, 1)
 		}
@@ -82,10 +82,10 @@ func TestReleasedPermitsGoToAsManyWaitersAsFit(t *testing.T) {
 		queue := w.waitInNewProcesses(3, func(p *process) redlatch.Locker { return p.permits(1, 2) }, rarelyPolls)
 
 		w.release(lease)
-		first, second := queue[0].granted(promptly), queue[1].granted(promptly)
+		first, second := queue[0].granted(fewRoundTrips), queue[1].granted(fewRoundTrips)
 		w.wantWaiting(queue[2])
 		w.release(second)
-		w.release(first, queue[2].granted(promptly))
+		w.release(first, queue[2].granted(fewRoundTrips))
 	})
 }
 
@@ -99,7 +99,7 @@ func TestNewcomerMayTakeAPermitBesideANotifiedWaiter(t *testing.T) {
 		lease = w.tryLock(w.newProcess().permits(1, 2))
 		w.wantBusy(w.newProcess().permits(1, 2))
 		slow.machine.Resume()
-		w.release(lease, next.granted(promptly))
+		w.release(lease, next.granted(fewRoundTrips))
 	})
 }
 
@@ -109,14 +109,14 @@ func TestSeveralPermitsAreHeldUnderOneLease(t *testing.T) {
 		_, err := s.AcquireN(w.ctx, 6)
 		w.wantError(err, redlatch.ErrInvalid)
 		three, err := s.AcquireN(w.ctx, 3)
-		w.check(err)
+		w.mustSucceed(err)
 		_, err = s.TryAcquireN(w.ctx, 3)
 		w.wantError(err, redlatch.ErrNotAcquired)
 		time.Sleep(2 * expiry)
 		w.wantAvailable(s, 2)
 
 		two, err := s.TryAcquireN(w.ctx, 2)
-		w.check(err)
+		w.mustSucceed(err)
 		wantEqual(w, "the slots", fmt.Sprint(three.Slot(), two.Slot()), "0 1")
 		w.release(three)
 		w.wantAvailable(s, 3)
@@ -135,7 +135,7 @@ func TestLargeRequestIsNotOvertakenBySmallOnes(t *testing.T) {
 		w.release(first)
 		w.wantWaiting(queue...)
 		w.release(second)
-		w.wantServedInOrder(queue, promptly)
+		w.wantServedInOrder(queue, fewRoundTrips)
 	})
 }
 
@@ -210,7 +210,7 @@ func TestEachRequestIsJudgedByItsOwnLimit(t *testing.T) {
 		w.release(first)
 		w.wantWaiting(next)
 		w.release(second)
-		w.release(next.granted(promptly), third)
+		w.release(next.granted(fewRoundTrips), third)
 	})
 }
 

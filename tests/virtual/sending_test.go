@@ -35,7 +35,7 @@ func (w *world) lockEach(p *process, names []string) []*redlatch.Lease {
 	leases, errs := make([]*redlatch.Lease, len(names)), make([]error, len(names))
 	concurrently(len(names), func(i int) { leases[i], errs[i] = p.Mutex(names[i]).Lock(w.ctx) })
 	for _, err := range errs {
-		w.check(err)
+		w.mustSucceed(err)
 	}
 	return leases
 }
@@ -46,7 +46,7 @@ func (w *world) releaseEach(leases []*redlatch.Lease) {
 	errs := make([]error, len(leases))
 	concurrently(len(leases), func(i int) { errs[i] = leases[i].Release(w.ctx) })
 	for _, err := range errs {
-		w.check(err)
+		w.mustSucceed(err)
 	}
 }
 
@@ -66,7 +66,7 @@ func TestConcurrentCallsShareBatchesButNotOutcomes(t *testing.T) {
 		w.wantError(errs[0], redlatch.ErrNotAcquired)
 		w.wantMessage(errs[1], "WRONGTYPE")
 		for _, err := range errs[2:] {
-			w.check(err)
+			w.mustSucceed(err)
 		}
 
 		n.do("DEL", names[2])
@@ -170,7 +170,7 @@ func TestBusyProcessRecoversFromAStall(t *testing.T) {
 
 		wantEqual(w, "a call fails during the stall", isNodeError(errs[2*perSecond]), true)
 		for _, err := range errs[6*perSecond:] {
-			w.check(err)
+			w.mustSucceed(err)
 		}
 	})
 }
@@ -195,9 +195,9 @@ func TestDeadConnectionsFailNoCall(t *testing.T) {
 		fault fault
 		limit time.Duration
 	}{
-		"one silent":     {1, dropRequest, tuning.MinRetransmissionTimeout + 2*promptly},
-		"several silent": {10, dropRequest, 10*tuning.MinRetransmissionTimeout + 2*promptly},
-		"all closed":     {tuning.MaxBrokenConnections - 1, failWith(errBroken), 6 * promptly},
+		"one silent":     {1, dropRequest, tuning.MinRetransmissionTimeout + 2*fewRoundTrips},
+		"several silent": {10, dropRequest, 10*tuning.MinRetransmissionTimeout + 2*fewRoundTrips},
+		"all closed":     {tuning.MaxBrokenConnections - 1, failWith(errBroken), 6 * fewRoundTrips},
 	} {
 		t.Run(name, func(t *testing.T) {
 			runAdapters(t, 1, func(w *world, adapt adapter) {
@@ -253,11 +253,11 @@ func TestFailedMinorityDelaysNothing(t *testing.T) {
 				fail(w.nodes[0])
 				took := timed(func() {
 					lease, err := k.lock(p).Lock(w.ctx)
-					w.check(err)
+					w.mustSucceed(err)
 					w.wantNoError(lease.Confirm(w.ctx))
 					w.wantNoError(lease.Release(w.ctx))
 				})
-				wantBetween(w, "the time for three calls", took, 0, promptly)
+				wantBetween(w, "the time for three calls", took, 0, fewRoundTrips)
 			}, 3)
 		})
 	}

@@ -32,7 +32,7 @@ func TestHoldersAndWaitersCarryOnWhenTheNodesAreFull(t *testing.T) {
 		time.Sleep(2 * opts.Expiry)
 		queue[0].cancel()
 		w.release(lease)
-		w.wantServedInOrder(queue[1:], promptly)
+		w.wantServedInOrder(queue[1:], fewRoundTrips)
 
 		err := w.tryLockError(k.lock(newcomer))
 		w.wantError(err, errNode)
@@ -46,8 +46,8 @@ func TestTTLCanBeChangedWhenTheNodesAreFull(t *testing.T) {
 	runAllKinds(t, func(w *world, k kind) {
 		lease := w.lock(w.withTTL(k.lock(w.newProcess()), time.Second))
 		w.startTrouble(sim.OutOfMemory)
-		w.check(lease.Extend(w.ctx, time.Minute))
-		w.check(lease.HoldAtLeast(w.ctx, time.Second))
+		w.mustSucceed(lease.Extend(w.ctx, time.Minute))
+		w.mustSucceed(lease.HoldAtLeast(w.ctx, time.Second))
 		w.release(lease)
 	})
 }
@@ -100,7 +100,7 @@ func TestUnusableNodeCausesNoRetryStorm(t *testing.T) {
 			wantBetween(w, "its calls to the unusable node", other.conns[0].calls(anyScript), 1, 90+tt.perMinute/3)
 
 			w.release(lease)
-			w.release(next.granted(promptly))
+			w.release(next.granted(fewRoundTrips))
 		})
 	}
 }
@@ -135,7 +135,7 @@ func (w *world) newGuardedProcess(guard time.Duration) *process {
 
 func (w *world) wantGuardMismatch(l redlatch.Locker) {
 	w.Helper()
-	err := w.wait(redlatch.WaitForReady(l)).result(atOnce)
+	err := w.wait(redlatch.WaitForReady(l)).result(noDelay)
 	w.wantError(err, redlatch.ErrInvalid, errNode)
 	w.wantMessage(err, "Options.RestartGuard")
 }
@@ -151,7 +151,7 @@ func TestRestartedNodeGrantsNothingUntilTheGuardIsOver(t *testing.T) {
 			holder.kill()
 			w.eachNode((*node).restartEmpty)
 
-			time.Sleep(guard - promptly)
+			time.Sleep(guard - fewRoundTrips)
 			err := w.tryLockError(k.rival(other))
 			w.wantError(err, errNode)
 			w.wantMessage(err, "GUARDED")
@@ -172,7 +172,7 @@ func TestGuardAppliesToAWaiterWhoseTurnHasCome(t *testing.T) {
 		w.nodes[0].Restart(0)
 
 		w.release(lease)
-		time.Sleep(guard - 2*promptly)
+		time.Sleep(guard - 2*fewRoundTrips)
 		w.wantWaiting(next)
 		w.release(next.granted(time.Second + maxPoll))
 	}, 1)
@@ -200,7 +200,7 @@ func TestGuardCanBeTurnedOnAndOff(t *testing.T) {
 		time.Sleep(cadence)
 		w.release(lease)
 
-		lease = next.granted(promptly)
+		lease = next.granted(fewRoundTrips)
 		lease.Token()
 		w.release(lease)
 
@@ -223,7 +223,7 @@ func TestGuardNeedsTheNodesUptime(t *testing.T) {
 		guarded.conns[0].inject(anyScript, always, withoutCommand("INFO"))
 		w.wantFree(guarded.mutex())
 		guarded.conns[1].inject(anyScript, always, withoutCommand("INFO"))
-		err := w.wait(redlatch.WaitForReady(guarded.mutex())).result(atOnce)
+		err := w.wait(redlatch.WaitForReady(guarded.mutex())).result(noDelay)
 		w.wantError(err, errNode)
 		w.wantMessage(err, "INFO")
 	})
@@ -314,7 +314,7 @@ func TestOtherWritesWaitForReplicasToo(t *testing.T) {
 		deadline := lease.ValidUntil()
 		lock := owned.New(p.Client(), "owned")
 		_, err := lock.Acquire(w.ctx, "alice", time.Minute, nil)
-		w.check(err)
+		w.mustSucceed(err)
 		wantEqual(w, "waits for a mutex and an owned lock", primaries[0].waits.Load(), 3)
 
 		primaries[0].upToDate.Store(0)

@@ -81,7 +81,7 @@ func TestTokenIsStoredOnAMajorityBeforeLockReturns(t *testing.T) {
 		w.nodes[2].Crash(sim.KeepAll)
 
 		lease, err := k.lock(w.newProcess()).Lock(w.ctx)
-		w.check(err)
+		w.mustSucceed(err)
 		w.wantTokenOnMajority(k, lease.Token())
 		w.release(lease)
 
@@ -108,9 +108,9 @@ func TestNamesThatAreUsedOnceDoNotFillTheNodes(t *testing.T) {
 	runOn1And3(t, func(w *world) {
 		p := w.newProcess()
 		for i := range 100 {
-			w.check(redlatch.Do(w.ctx, p.Mutex(fmt.Sprint("message-", i)), doNothing))
+			w.mustSucceed(redlatch.Do(w.ctx, p.Mutex(fmt.Sprint("message-", i)), doNothing))
 		}
-		time.Sleep(promptly)
+		time.Sleep(fewRoundTrips)
 		w.wantNoKeys()
 
 		for i := range 20 {
@@ -157,7 +157,7 @@ func TestTokenReadByAnyLeaseOfACohortIsKept(t *testing.T) {
 		lease, second := w.holdWithWaiter(p.mutex(), p.mutex())
 		last := lease.Token()
 		w.release(lease)
-		w.release(second.granted(atOnce))
+		w.release(second.granted(noDelay))
 		wantEqual(w, "releases on the node", p.calls("release"), 1)
 
 		w.stepClocks(-2 * time.Second)
@@ -176,7 +176,7 @@ func TestTokenOfAnInterruptedHolderIsKept(t *testing.T) {
 			lease := w.lock(p.mutex())
 			interrupt(p, lease)
 			w.awaitEnd(lease)
-			time.Sleep(promptly)
+			time.Sleep(fewRoundTrips)
 
 			w.stepClocks(-2 * time.Second)
 			w.nextToken(w.newProcess().mutex(), lease.Token())
@@ -195,7 +195,7 @@ func TestTokenOutlastsAHolderThatCrashes(t *testing.T) {
 
 				time.Sleep(w.nodes[0].ttl(k.holdersKey) + retention - time.Second)
 				w.wantTokenOnMajority(k, lease.Token())
-				time.Sleep(time.Second + promptly)
+				time.Sleep(time.Second + fewRoundTrips)
 				w.wantNoKeys()
 			}, 1, 3)
 		})
@@ -225,7 +225,7 @@ func TestTokenFromAFastNodeIsKeptByTheOthers(t *testing.T) {
 		w.longestTTL = 2 * time.Hour
 		crashing := w.newProcess()
 		w.nodes[0].Step(time.Hour)
-		crashing.conns[2].setRoundTrip(promptly)
+		crashing.conns[2].setRoundTrip(fewRoundTrips)
 		last := w.lock(crashing.mutex()).Token()
 		crashing.kill()
 
@@ -239,7 +239,7 @@ func TestExtensionRestoresAnEvictedToken(t *testing.T) {
 	runKinds(t, fencedKinds, func(w *world, k kind) {
 		lease := w.lock(k.lock(w.newProcess()))
 		w.doAll("DEL", k.stateKey())
-		time.Sleep(cadence + promptly)
+		time.Sleep(cadence + fewRoundTrips)
 		w.wantTokenOnMajority(k, lease.Token())
 		w.release(lease)
 	}, 1, 3)
@@ -250,7 +250,7 @@ func TestOtherHoldersNeitherLowerNorShortenTheStoredToken(t *testing.T) {
 		p := w.newProcess()
 		first, second := w.lock(p.permits(1, 2)), w.lock(w.withTTL(p.permits(1, 2), time.Second))
 		wantBetween(w, "the token's TTL", w.nodes[0].ttl(permit.stateKey()), expiry, expiry+retention)
-		w.check(first.Confirm(w.ctx))
+		w.mustSucceed(first.Confirm(w.ctx))
 		wantEqual(w, "the stored token", w.nodes[0].token(permit), second.Token())
 	})
 }

@@ -20,9 +20,9 @@ func TestLocksOfOneProviderCanHaveDifferentExpiries(t *testing.T) {
 		m, errMutex := p.Mutex("short").With(opts)
 		rw, errRW := p.RWMutex("m").With(opts)
 		s, errSemaphore := p.semaphore(3).With(opts)
-		w.check(errors.Join(errMutex, errRW, errSemaphore))
+		w.mustSucceed(errors.Join(errMutex, errRW, errSemaphore))
 		twoPermits, err := s.LockerN(2)
-		w.check(err)
+		w.mustSucceed(err)
 
 		_, err = p.Mutex("m").With(redlatch.LockOptions{TTL: time.Microsecond})
 		w.wantError(err, redlatch.ErrInvalid)
@@ -54,10 +54,10 @@ func TestWaitersWithDifferentTTLsShareOneSubscriptionAndTheBatches(t *testing.T)
 				ttl := time.Second + time.Duration(i)*100*ms
 				_, err := w.withTTL(p.Mutex(names[i]), ttl).Lock(w.ctx)
 				w.wantNoError(err)
-				wantBetween(w, "the TTL", w.nodes[0].ttl(names[i]), ttl-5*promptly, ttl)
+				wantBetween(w, "the TTL", w.nodes[0].ttl(names[i]), ttl-5*fewRoundTrips, ttl)
 			})
 		})
-		wantBetween(w, "the time until all had their locks", took, time.Second, time.Second+10*promptly)
+		wantBetween(w, "the time until all had their locks", took, time.Second, time.Second+10*fewRoundTrips)
 	})
 }
 
@@ -83,8 +83,8 @@ func TestWaitersWithDifferentTTLsShareOneQueueEntry(t *testing.T) {
 
 		for i, next := range queue {
 			w.release(lease)
-			lease = next.granted(5 * promptly)
-			wantBetween(w, "the TTL", w.timeUntilFree(k), ttlOf(i)-5*promptly, ttlOf(i))
+			lease = next.granted(5 * fewRoundTrips)
+			wantBetween(w, "the TTL", w.timeUntilFree(k), ttlOf(i)-5*fewRoundTrips, ttlOf(i))
 		}
 		w.release(lease)
 	}, 1, 3)
@@ -100,7 +100,7 @@ func TestReadersWithDifferentTTLsAreAdmittedTogether(t *testing.T) {
 		wantEqual(w, "queue entries", len(w.nodes[0].queue(reader)), len(readers))
 
 		w.release(lease)
-		time.Sleep(promptly)
+		time.Sleep(fewRoundTrips)
 		for _, r := range readers {
 			defer w.release(r.granted(ms))
 		}
@@ -114,13 +114,13 @@ func TestProcessKeepsItsPositionForACallerWithAnotherTTL(t *testing.T) {
 		later := w.wait(k.lock(w.newProcessWith(rarelyPolls)))
 
 		impatient.cancel()
-		time.Sleep(2 * promptly)
+		time.Sleep(2 * fewRoundTrips)
 		w.release(lease)
-		lease = patient.granted(promptly)
-		wantBetween(w, "the TTL", w.timeUntilFree(k), time.Minute-5*promptly, time.Minute)
+		lease = patient.granted(fewRoundTrips)
+		wantBetween(w, "the TTL", w.timeUntilFree(k), time.Minute-5*fewRoundTrips, time.Minute)
 
 		w.release(lease)
-		w.release(later.granted(promptly))
+		w.release(later.granted(fewRoundTrips))
 	}, 1, 3)
 }
 
@@ -158,15 +158,15 @@ func TestFixedTTLEndsTheLeaseJustBeforeTheLock(t *testing.T) {
 		lease := w.lock(w.withTTL(k.lock(p), ttl))
 		next := w.wait(k.rival(w.newProcessWith(rarelyPolls)))
 		time.Sleep(time.Second)
-		w.check(lease.Confirm(w.ctx))
+		w.mustSucceed(lease.Confirm(w.ctx))
 
 		w.awaitEnd(lease)
 		wantEqual(w, "the lease's lifetime", time.Since(start), ttl-22*ms)
 		w.wantEnded(lease, redlatch.ErrLost, redlatch.ErrExpired)
 		w.wantError(lease.Extend(w.ctx, ttl), redlatch.ErrLost, redlatch.ErrExpired)
 
-		w.release(next.granted(5 * promptly))
-		wantBetween(w, "the next holder's wait", next.returnedAt.Sub(start), ttl-ms, ttl+promptly)
+		w.release(next.granted(5 * fewRoundTrips))
+		wantBetween(w, "the next holder's wait", next.returnedAt.Sub(start), ttl-ms, ttl+fewRoundTrips)
 	})
 }
 
@@ -176,7 +176,7 @@ func TestFixedTTLWorksWithSlowReplies(t *testing.T) {
 		p.inject(anyScript, always, delayReply(250*ms))
 		for range 5 {
 			lease := w.tryLock(w.withTTL(k.lock(p), 2*time.Second))
-			w.check(lease.Extend(w.ctx, 2*time.Second))
+			w.mustSucceed(lease.Extend(w.ctx, 2*time.Second))
 			w.release(lease)
 		}
 	})
@@ -194,8 +194,8 @@ func TestWaiterGetsALockPromptlyWhenAShortTTLEnds(t *testing.T) {
 			first, second := w.wait(w.withTTL(k.lock(w.newProcess()), ttl)), w.wait(k.lock(w.newProcessWith(opts)))
 
 			w.release(lease)
-			first.granted(promptly)
-			w.release(second.granted(ttl + promptly))
+			first.granted(fewRoundTrips)
+			w.release(second.granted(ttl + fewRoundTrips))
 		}
 	}, 1, 3)
 }
@@ -208,18 +208,18 @@ func TestExtendSetsALongerOrShorterTTL(t *testing.T) {
 		p.inject("setttl", always, delayReply(100*ms))
 
 		start := time.Now()
-		w.check(lease.Extend(w.ctx, time.Minute))
+		w.mustSucceed(lease.Extend(w.ctx, time.Minute))
 		wantEqual(w, "validity", lease.ValidUntil().Sub(start), core.Validity(time.Minute))
 		time.Sleep(expiry)
 		w.wantLive(lease)
 		w.wantWaiting(next)
 
 		start = time.Now()
-		w.check(lease.Extend(w.ctx, time.Second))
+		w.mustSucceed(lease.Extend(w.ctx, time.Second))
 		w.awaitEnd(lease)
 		wantEqual(w, "the rest of the lease", time.Since(start), core.Validity(time.Second))
-		w.release(next.granted(3 * promptly))
-		wantBetween(w, "the next holder's wait", next.returnedAt.Sub(start), time.Second-ms, time.Second+promptly)
+		w.release(next.granted(3 * fewRoundTrips))
+		wantBetween(w, "the next holder's wait", next.returnedAt.Sub(start), time.Second-ms, time.Second+fewRoundTrips)
 	})
 }
 
@@ -228,17 +228,17 @@ func TestTenthExtendCanShortenTheTTL(t *testing.T) {
 	run(t, 1, func(w *world) {
 		lease := w.lock(w.withTTL(w.newProcess().mutex(), time.Minute))
 		for range 9 {
-			w.check(lease.Extend(w.ctx, time.Minute))
+			w.mustSucceed(lease.Extend(w.ctx, time.Minute))
 		}
-		w.check(lease.Extend(w.ctx, time.Second))
-		wantBetween(w, "the TTL", w.nodes[0].ttl("m"), time.Second-promptly, time.Second)
+		w.mustSucceed(lease.Extend(w.ctx, time.Second))
+		wantBetween(w, "the TTL", w.nodes[0].ttl("m"), time.Second-fewRoundTrips, time.Second)
 	})
 }
 
 func TestExtendKeepsTheTokenForAsLongAsTheLock(t *testing.T) {
 	runKinds(t, fencedKinds, func(w *world, k kind) {
 		lease := w.lock(w.withTTL(k.lock(w.newProcess()), time.Second))
-		w.check(lease.Extend(w.ctx, time.Minute))
+		w.mustSucceed(lease.Extend(w.ctx, time.Minute))
 		time.Sleep(time.Minute + retention/2)
 		w.wantTokenOnMajority(k, lease.Token())
 	}, 1)
@@ -266,7 +266,7 @@ func TestDelayedShorteningDoesNotUndoALaterExtension(t *testing.T) {
 		lease := w.lock(w.withTTL(k.lock(p), time.Minute))
 		p.inject("setttl", once, delayRequest(100*ms))
 		shortening := w.inBackground(func() error { return lease.Extend(w.ctx, time.Second) })
-		w.check(lease.Extend(w.ctx, time.Minute))
+		w.mustSucceed(lease.Extend(w.ctx, time.Minute))
 		w.wantNoError(shortening.result(time.Second))
 
 		w.replay(p.conns[0].sentCalls("setttl")[:1])
@@ -282,12 +282,12 @@ func TestSeveralDelayedShorteningsDoNotUndoALaterExtension(t *testing.T) {
 	runAllKinds(t, func(w *world, k kind) {
 		p := w.newProcess()
 		lease := w.lock(w.withTTL(k.lock(p), time.Minute))
-		w.check(lease.Extend(w.ctx, time.Second))
-		w.check(lease.Extend(w.ctx, time.Second))
-		time.Sleep(promptly)
+		w.mustSucceed(lease.Extend(w.ctx, time.Second))
+		w.mustSucceed(lease.Extend(w.ctx, time.Second))
+		time.Sleep(fewRoundTrips)
 		shortenings := p.sentCalls("setttl")
-		w.check(lease.Extend(w.ctx, time.Minute))
-		time.Sleep(promptly)
+		w.mustSucceed(lease.Extend(w.ctx, time.Minute))
+		time.Sleep(fewRoundTrips)
 
 		w.replay(shortenings)
 		time.Sleep(time.Minute - 2*time.Second)
@@ -302,7 +302,7 @@ func TestDelayedShorteningDoesNotUndoAMinimumHoldTime(t *testing.T) {
 		lease := w.lock(w.withTTL(k.lock(p), time.Minute))
 		p.inject("setttl", once, delayRequest(100*ms))
 		shortening := w.inBackground(func() error { return lease.Extend(w.ctx, time.Second) })
-		w.check(lease.HoldAtLeast(w.ctx, time.Minute))
+		w.mustSucceed(lease.HoldAtLeast(w.ctx, time.Minute))
 		w.wantNoError(shortening.result(time.Second))
 
 		p.kill()
@@ -317,9 +317,9 @@ func TestDelayedReplyToAnExtensionDoesNotUndoALaterShortening(t *testing.T) {
 		lease := w.lock(w.withTTL(p.mutex(), time.Minute))
 		p.inject("setttl", once, delayReply(100*ms))
 		go lease.Extend(w.ctx, time.Minute) // the later call decides
-		time.Sleep(promptly)
+		time.Sleep(fewRoundTrips)
 
-		w.check(lease.Extend(w.ctx, time.Second))
+		w.mustSucceed(lease.Extend(w.ctx, time.Second))
 		w.release(w.wait(w.newProcess().mutex()).granted(time.Second))
 	})
 }
@@ -330,7 +330,7 @@ func TestRetransmittedExtendKeepsTheLockForTheWholeLease(t *testing.T) {
 		p := w.newProcess()
 		lease := w.lock(w.withTTL(k.lock(p), time.Second))
 		p.inject("setttl", once, dropReply)
-		w.check(lease.Extend(w.ctx, 2*time.Second))
+		w.mustSucceed(lease.Extend(w.ctx, 2*time.Second))
 		w.release(w.wait(k.rival(w.newProcess())).granted(3 * time.Second))
 	})
 }
@@ -340,12 +340,12 @@ func TestExtendsOfSharedHoldersAreIndependent(t *testing.T) {
 		p, n := w.newProcess(), w.nodes[0]
 		lock := w.withTTL(p.reader(), time.Minute)
 		lasting := w.lock(lock)
-		w.check(lasting.Extend(w.ctx, time.Second))
-		w.check(lasting.Extend(w.ctx, time.Minute))
+		w.mustSucceed(lasting.Extend(w.ctx, time.Second))
+		w.mustSucceed(lasting.Extend(w.ctx, time.Minute))
 
 		for range 10 {
 			brief := w.lock(lock)
-			w.check(brief.Extend(w.ctx, 50*ms))
+			w.mustSucceed(brief.Extend(w.ctx, 50*ms))
 			time.Sleep(100 * ms)
 		}
 		wantEqual(w, "holders that the node keeps a version for", n.do("HLEN", reader.stateKey()), any(2))
@@ -371,10 +371,10 @@ func TestFixedTTLIsNeverPassedOnWithinTheProcess(t *testing.T) {
 		p := w.newProcess()
 		lock := w.withTTL(p.mutex(), time.Second)
 		lease, next := w.holdWithWaiter(lock, lock)
-		time.Sleep(2 * promptly)
+		time.Sleep(2 * fewRoundTrips)
 		w.release(lease)
 
-		lease = next.granted(promptly)
+		lease = next.granted(fewRoundTrips)
 		wantEqual(w, "releases", p.calls("release"), len(w.nodes))
 		wantBetween(w, "validity", lease.ValidUntil().Sub(next.returnedAt), 980*ms, time.Second)
 
@@ -386,7 +386,7 @@ func TestFixedTTLIsNeverPassedOnWithinTheProcess(t *testing.T) {
 func TestMinimumHoldTimeKeepsOthersOut(t *testing.T) {
 	for name, finish := range map[string]func(*world, *process, *redlatch.Lease){
 		"release": func(w *world, _ *process, lease *redlatch.Lease) { w.release(lease) },
-		"Close":   func(w *world, p *process, _ *redlatch.Lease) { w.check(p.Close()) },
+		"Close":   func(w *world, p *process, _ *redlatch.Lease) { w.mustSucceed(p.Close()) },
 		"crash":   func(_ *world, p *process, _ *redlatch.Lease) { p.kill() },
 		"release after extensions": func(w *world, _ *process, lease *redlatch.Lease) {
 			time.Sleep(4 * time.Second)
@@ -399,14 +399,14 @@ func TestMinimumHoldTimeKeepsOthersOut(t *testing.T) {
 					p := w.newProcessWith(redlatch.Options{Expiry: 5 * time.Second})
 					p.inject("acquire", always, delayReply(100*ms))
 					lease, err := redlatch.HoldAtLeast(k.lock(p), least).Lock(w.ctx)
-					w.check(err)
+					w.mustSucceed(err)
 					start := time.Now()
 
 					next := w.wait(k.rival(w.newProcessWith(rarelyPolls)))
 					finish(w, p, lease)
 					w.release(next.granted(least))
 					wantBetween(w, "the next holder's wait",
-						next.returnedAt.Sub(start), least-promptly, least+promptly)
+						next.returnedAt.Sub(start), least-fewRoundTrips, least+fewRoundTrips)
 				})
 			})
 		}
@@ -418,14 +418,14 @@ func TestShortMinimumHoldTimeNeedsNoRoundTrip(t *testing.T) {
 		p := w.newProcess()
 		start := time.Now()
 		lease := w.lock(redlatch.HoldAtLeast(k.lock(p), time.Second))
-		w.check(lease.HoldAtLeast(w.ctx, ms)) // a shorter minimum changes nothing
+		w.mustSucceed(lease.HoldAtLeast(w.ctx, ms)) // a shorter minimum changes nothing
 		wantEqual(w, "extensions", p.calls("extend"), 0)
 
 		next := w.wait(k.rival(w.newProcessWith(rarelyPolls)))
 		p.inject("release", always, runTwice)
 		w.release(lease)
 		w.release(next.granted(time.Second))
-		wantBetween(w, "the next holder's wait", next.returnedAt.Sub(start), time.Second-ms, time.Second+2*promptly)
+		wantBetween(w, "the next holder's wait", next.returnedAt.Sub(start), time.Second-ms, time.Second+2*fewRoundTrips)
 
 		// A lock that has been held for longer is freed at once.
 		p = w.newProcess()
@@ -441,9 +441,9 @@ func TestMinimumHoldTimeAppliesWithinTheProcess(t *testing.T) {
 		p := w.newProcess()
 		lease, next := w.holdWithWaiter(redlatch.HoldAtLeast(p.mutex(), time.Second), p.mutex())
 		w.release(lease)
-		time.Sleep(time.Second - 2*promptly)
+		time.Sleep(time.Second - 2*fewRoundTrips)
 		w.wantWaiting(next)
-		w.release(next.granted(3 * promptly))
+		w.release(next.granted(3 * fewRoundTrips))
 	})
 }
 
@@ -451,10 +451,10 @@ func TestExtendDoesNotCutAMinimumHoldTimeShort(t *testing.T) {
 	run(t, 1, func(w *world) {
 		p := w.newProcess()
 		lease := w.lock(w.withTTL(p.mutex(), time.Second))
-		w.check(lease.Extend(w.ctx, time.Second))
-		w.check(lease.HoldAtLeast(w.ctx, time.Minute))
+		w.mustSucceed(lease.Extend(w.ctx, time.Second))
+		w.mustSucceed(lease.HoldAtLeast(w.ctx, time.Minute))
 		w.replay(p.sentCalls("setttl"))
-		w.check(lease.Extend(w.ctx, 100*ms))
+		w.mustSucceed(lease.Extend(w.ctx, 100*ms))
 		time.Sleep(time.Minute - time.Second)
 		w.wantBusy(w.newProcess().mutex())
 	})
@@ -492,7 +492,7 @@ func TestOverdueHolderKeepsTheLockUntilItReleases(t *testing.T) {
 	runAllKinds(t, func(w *world, k kind) {
 		p := w.newProcess()
 		lease := w.lock(redlatch.HoldAtMost(k.lock(p), 45*time.Second))
-		wantEqual(w, "the lease's lifetime", w.awaitEnd(lease)+promptly, 45*time.Second)
+		wantEqual(w, "the lease's lifetime", w.awaitEnd(lease)+fewRoundTrips, 45*time.Second)
 		w.wantEnded(lease, redlatch.ErrLost, redlatch.ErrOverdue)
 
 		w.wantBusy(k.rival(p))
@@ -500,7 +500,7 @@ func TestOverdueHolderKeepsTheLockUntilItReleases(t *testing.T) {
 		time.Sleep(cadence)
 		w.wantWaiting(next)
 		w.wantError(lease.Release(w.ctx), redlatch.ErrLost, redlatch.ErrOverdue)
-		w.release(next.granted(promptly))
+		w.release(next.granted(fewRoundTrips))
 	})
 }
 

@@ -32,11 +32,11 @@ const (
 )
 
 const (
-	ms          = time.Millisecond
-	atOnce      = time.Microsecond       // less than any round trip
-	roundTrip   = 2 * ms                 // the longest that the simulated network takes
-	promptly    = 10 * ms                // a few round trips
-	claimWindow = tuning.SchedulingGrace // how long a lock stays reserved for a nearby waiter, at least
+	ms            = time.Millisecond
+	noDelay       = time.Microsecond       // less than any round trip
+	roundTrip     = 2 * ms                 // the longest that the simulated network takes
+	fewRoundTrips = 10 * ms                // enough for a call and its hand-over
+	claimWindow   = tuning.SchedulingGrace // how long a lock stays reserved for a nearby waiter, at least
 )
 
 // rarelyPolls is for waiters that must depend on notifications.
@@ -45,12 +45,12 @@ var rarelyPolls = redlatch.Options{MinBusyWait: time.Minute, MaxBusyWait: time.M
 // A world is a set of nodes and processes in a synctest bubble.
 type world struct {
 	*testing.T
-	ctx     context.Context // for calls of the library; carries callerKey
-	cluster *sim.Cluster
-	nodes   []*node
-	referee referee
+	ctx      context.Context // for calls of the library; carries callerKey
+	cluster  *sim.Cluster
+	nodes    []*node
+	leaseLog leaseLog
 
-	// checksTokens makes the referee read every fencing token, which keeps them on the nodes for longer.
+	// checksTokens makes checkExclusion read every fencing token, which keeps them on the nodes for longer.
 	checksTokens bool
 
 	// These relax the checks that apply to every test.
@@ -70,7 +70,7 @@ func run(t *testing.T, nodes int, test func(w *world)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
 		w := &world{T: t, longestTTL: 2 * time.Minute, scripts: map[string]script{}}
-		w.referee = referee{holders: map[string][]holder{}, lastToken: map[string]int64{}}
+		w.leaseLog = leaseLog{holders: map[string][]holder{}, lastToken: map[string]int64{}}
 		w.cluster = sim.New(sim.Config{Seed: *seed, Nodes: nodes}, &sim.Stats{})
 		defer w.cluster.SeedLibrary()()
 		for _, n := range w.cluster.Nodes {
@@ -271,7 +271,7 @@ func (w *world) wantError(err error, want ...error) {
 	}
 }
 
-// wantNoError checks that err is nil. Unlike check, it lets the test continue.
+// wantNoError checks that err is nil. Unlike mustSucceed, it lets the test continue.
 func (w *world) wantNoError(err error) {
 	w.Helper()
 	w.wantError(err)
@@ -287,8 +287,8 @@ func (w *world) wantMessage(err error, phrases ...string) {
 	}
 }
 
-// check ends the test if err is not nil.
-func (w *world) check(err error) {
+// mustSucceed ends the test if err is not nil.
+func (w *world) mustSucceed(err error) {
 	w.Helper()
 	if err != nil {
 		w.Fatal(err)
