@@ -51,7 +51,7 @@ local function takeLock()
     if tonumber(ttl) < SHORT_TTL then openQueue().notifyFirst() end -- so that it retries when the TTL ends
   elseif holds(id) then
     replace(id, id, integer(math.max(ttl, timeLeft(id))))
-  elseif redis.call('EXISTS', queueKey) == 0 and hasRoomFor(mode) then
+  elseif redis.call('EXISTS', queueKey) == 0 and canAdmit(id, mode) then
     admit(id, mode, ttl)
   else
     return false

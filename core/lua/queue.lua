@@ -8,10 +8,16 @@
 --
 --   <ms until the entry expires> <claim window in ms> <ms waited so far> <mode> <channel>
 --
--- A lock is never left free while a waiter fits. It is reserved for the first waiter for that
--- waiter's claim window, and the waiter claims it by running acquire again.
---
--- The functions are created on demand, because most calls find no waiters.
+-- When a script finds room for the first waiter, it reserves the lock for that waiter. The waiter must
+-- claim it by running acquire again within its claim window, or the reservation expires.
+
+-- Reports whether an ID can become a holder. One that has been revoked cannot, even if a shared lock has
+-- room for it. Otherwise a delayed copy of its acquire call would undo the revocation.
+local function canAdmit(candidateID, mode)
+  return hasRoomFor(mode) and not holds(REVOKED_FROM .. candidateID)
+end
+
+-- Returns the queue's functions. They are created on demand, because most calls find no waiters.
 local function openQueue()
   local queue = {}
 
@@ -75,7 +81,7 @@ local function openQueue()
   -- Reserves the lock for as many waiters at the front of the queue as fit, and notifies them.
   function queue.handOver()
     for waiter in queue.first do
-      if not hasRoomFor(waiter.mode) then return end
+      if not canAdmit(waiter.id, waiter.mode) then return end
 
       queue.remove(waiter.id)
       admit(RESERVED_FOR .. waiter.id, waiter.mode, waiter.claimWindow)

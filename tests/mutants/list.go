@@ -189,8 +189,8 @@ var mutants = []mutant{
 	{
 		rule: "A newcomer does not overtake the waiters.",
 		file: "core/lua/acquire.lua",
-		from: "redis.call('EXISTS', queueKey) == 0 and hasRoomFor(mode)",
-		to:   "hasRoomFor(mode)",
+		from: "redis.call('EXISTS', queueKey) == 0 and canAdmit(id, mode)",
+		to:   "canAdmit(id, mode)",
 		test: "tests/virtual/TestWaitingWriterStopsLaterReaders",
 	},
 	{
@@ -329,6 +329,20 @@ var mutants = []mutant{
 		from: "math.max(ttl, 1)",
 		to:   "1",
 		test: "tests/virtual/TestRevokedHolderKeepsOthersOutUntilItReleases",
+	},
+	{
+		rule: "A delayed acquire does not admit an ID that has been revoked.",
+		file: "core/lua/acquire.lua",
+		from: "canAdmit(id, mode)",
+		to:   "hasRoomFor(mode)",
+		test: "tests/virtual/TestDelayedAcquireDoesNotUndoARevocation",
+	},
+	{
+		rule: "A lock is not reserved for an ID that has been revoked.",
+		file: "core/lua/queue.lua",
+		from: "canAdmit(waiter.id, waiter.mode)",
+		to:   "hasRoomFor(waiter.mode)",
+		test: "tests/virtual/TestDelayedAcquireDoesNotUndoARevocation",
 	},
 	{
 		rule: "A lease ends before its release is sent.",

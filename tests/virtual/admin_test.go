@@ -270,6 +270,32 @@ func TestRevokedHolderKeepsOthersOutUntilItReleases(t *testing.T) {
 	})
 }
 
+// A shared lock has room for the revoked ID again. If a node admitted it, the lease would go on, with a different slot,
+// and a second revocation could replace the first one's TTL with a shorter one.
+func TestDelayedAcquireDoesNotUndoARevocation(t *testing.T) {
+	for name, lock := range map[string]func(*process) redlatch.Locker{
+		"reader": (*process).reader,
+		"permit": func(p *process) redlatch.Locker { return p.permits(1, 2) },
+	} {
+		for method, acquire := range map[string]func(*world, redlatch.Locker) *redlatch.Lease{
+			"Lock":    (*world).lock,
+			"TryLock": (*world).tryLock,
+		} {
+			runNamed(t, name+" from "+method, 1, func(w *world) {
+				p, operator := w.newProcess(), lock(w.newProcess())
+				lease := acquire(w, lock(p))
+				w.revoke(operator)
+
+				for range 2 { // the first copy may only join the queue, and the second claim its turn
+					w.replay(p.sentCalls("acquire"))
+				}
+				wantEqual(w, "the only holder is revoked", w.onlyHolder(operator).Revoked, true)
+				w.wantError(lease.Confirm(w.ctx), redlatch.ErrLost, redlatch.ErrRevoked)
+			})
+		}
+	}
+}
+
 func TestRevokedHolderThatNeverNoticesKeepsOthersOutUntilItExpires(t *testing.T) {
 	runAllKinds(t, func(w *world, k kind) {
 		p, start := w.newProcess(), time.Now()
