@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/redlatch/redlatch/internal/failure"
 	"github.com/redlatch/redlatch/observe"
 )
 
@@ -121,6 +122,10 @@ func (h *heldLock) tick() {
 // extend sends req to the nodes. If they confirm it before the lease ends, it calls onSuccess with h.mu
 // held. If they no longer have the lock, it ends the lease.
 func (h *heldLock) extend(ctx context.Context, req ExtendRequest, onSuccess func(sentAt, now Instant)) error {
+	if ctx.Err() != nil {
+		return h.resource.Wrap(failure.OfContext(ctx))
+	}
+
 	start := time.Now()
 	roundCtx, endRound := context.WithCancel(ctx)
 	sentAt, err := h.grant.Extend(roundCtx, req)

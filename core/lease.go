@@ -203,7 +203,9 @@ func (l *Lease) Confirm(ctx context.Context) error {
 // longer or shorter than what is left. For other locks, and for a ttl that is out of range, it returns
 // [ErrInvalid].
 //
-// Other errors are as for [Lease.Confirm]. A shorter ttl applies to the lease even if Extend fails.
+// Other errors are as for [Lease.Confirm]. If Extend fails, the nodes may have applied ttl all the same. The
+// lease then ends at the earlier of the two deadlines, but the lock may stay taken until the later one, unless
+// it is released.
 func (l *Lease) Extend(ctx context.Context, ttl time.Duration) error {
 	return l.whileLive(func() error { return l.backend.setTTL(ctx, ttl) })
 }

@@ -222,7 +222,7 @@ func (l *Lock) tryAcquire(ctx context.Context, owner string, ttl time.Duration, 
 
 // Renew sets the remaining lifetime of owner's lock to ttl, which may be longer or shorter than what is left.
 // It never acquires the lock. The error wraps [ErrNotLocked] if the lock is free or has been revoked, and a
-// [*HeldError] if someone else holds it.
+// [*HeldError] if someone else holds it. After any other error, the nodes may or may not have applied ttl.
 func (l *Lock) Renew(ctx context.Context, owner string, ttl time.Duration) (Record, error) {
 	if err := errors.Join(l.checkOwner(owner), l.checkTTL(ttl)); err != nil {
 		return Record{}, err

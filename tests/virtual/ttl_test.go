@@ -3,6 +3,7 @@ package virtual_test
 // These tests are about per-lock options, fixed TTLs, and minimum and maximum hold times.
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"testing"
@@ -521,4 +522,14 @@ func TestOverdueHolderKeepsTheLockForOneExpiryBesideAHungNode(t *testing.T) {
 			wantBetween(w, "the next holder's wait", next.returnedAt.Sub(start), expiry-ms, expiry+time.Second)
 		})
 	}
+}
+
+func TestExtendIsNotSentIfItsContextHasEnded(t *testing.T) {
+	runAllKinds(t, func(w *world, k kind) {
+		lease := w.lock(w.withTTL(k.lock(w.newProcess()), time.Second))
+		w.wantError(lease.Extend(w.canceled(), time.Minute), context.Canceled)
+
+		time.Sleep(time.Second)
+		w.wantFree(k.rival(w.newProcess()))
+	})
 }
