@@ -55,9 +55,9 @@ type Options struct {
 	TokenRetention time.Duration
 
 	// MinReplicas is how many replicas of a node must acknowledge a grant or an extension before it
-	// counts. That costs a round trip to the replicas. If too few acknowledge within a quarter of
-	// Timeout, the call fails with a [NodeError]. The adapter must be a [ReplicaWaiter]. The default is
-	// 0: do not wait.
+	// counts. That costs a round trip to the replicas. They have a quarter of Timeout to acknowledge each
+	// request, and a call may need or queue behind several requests. If too few acknowledge, the call fails
+	// with a [NodeError]. The adapter must be a [ReplicaWaiter]. The default is 0: do not wait.
 	//
 	// A failover can grant a lock twice unless the promoted replica has acknowledged it, so only the
 	// number of all replicas rules that out. In return, nothing is granted or extended while any of
