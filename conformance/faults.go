@@ -17,7 +17,7 @@ var faultCases = []testCase{
 	{"Faults/CanceledInFlight", testCanceledInFlight,
 		"a Lock that is canceled while its request is in flight returns at once, and leaves the lock free"},
 	{"Faults/LostReply", testLostReply,
-		"a call whose connection breaks before the reply is sent again, so the network error must stay in the chain"},
+		"redlatch resends a call if its connection breaks, so the adapter must return or wrap the network error"},
 	{"Faults/DuplicateRequests", testDuplicateRequests,
 		"a client may retry, because every script is safe to run twice"},
 	{"Faults/FlushedScriptCache", testFlushedScriptCache,
@@ -127,7 +127,8 @@ func testFlushedScriptCache(e *env) {
 	lease := e.lock(us.Mutex("mutex"))
 	e.must(lease.Confirm(e.ctx), "Confirm")
 
-	// A concurrent case may load the script again before this process misses it.
+	// Count the requests that contain the script's source. Another case may reload the script right after a
+	// flush, so flush repeatedly until this process has had to send the source itself.
 	us.proxies[0].Mark("-- extend.lua")
 	before := us.stats().Marked
 	e.waitFor("a script to be sent in full", func() bool {
@@ -258,8 +259,8 @@ func testSilentSubscription(e *env) {
 	e.must(receive(e, "the waiter to get the lock", acquired), "the waiter's Lock")
 }
 
-// testDroppedConnections does not sit through a lease with the default options. Such a lease has 20 s left
-// when it is due for extension, so it is enough to show that an extension succeeds within that time.
+// A lease with the default options has 20 s left when its first extension is due. To avoid waiting 10 s for that,
+// testDroppedConnections uses an Expiry of 20 s and starts extending almost at once.
 func testDroppedConnections(e *env) {
 	const expiry = 20 * time.Second
 	const defaultTimeout = 3 * time.Second // it limits the time between retransmissions

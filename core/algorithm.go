@@ -2,8 +2,8 @@ package core
 
 import "context"
 
-// An Algorithm decides from the nodes' replies whether a lock has been acquired, extended or released. It must
-// be safe for concurrent use.
+// An Algorithm decides from the nodes' replies whether a lock has been acquired. The [Grant] that it returns does
+// the same for extensions and the release. An Algorithm must be safe for concurrent use.
 type Algorithm interface {
 	// TryAcquire acquires the lock without waiting for other holders. If it fails, it has released
 	// every [Acquisition] that it created. Its error is [ErrNotAcquired], ctx's error, or wraps the
@@ -16,7 +16,8 @@ type Algorithm interface {
 }
 
 // A Waiter waits for a lock in the nodes' queues. Its methods are called one at a time: Attempt, and then
-// Await and Attempt in turns, until an attempt succeeds or Leave is called.
+// Await and Attempt in turns, until an attempt succeeds or the lock is no longer wanted. Leave is called last,
+// unless a successful attempt has become a lease.
 type Waiter interface {
 	// Attempt asks for the lock, with the given number of consecutive fencing tokens. If the lock is
 	// unavailable, it joins the queues. Errors are as for [Algorithm].TryAcquire.
@@ -31,7 +32,8 @@ type Waiter interface {
 	// Await blocks until another attempt may succeed or ctx ends, and reports whether a node woke it.
 	Await(ctx context.Context) (notified bool)
 
-	// Leave releases whatever the waiter has on the nodes.
+	// Leave releases whatever the waiter has on the nodes. That includes the lock itself, if an attempt
+	// succeeded just as the last caller gave up.
 	Leave()
 }
 

@@ -33,8 +33,8 @@ type Client struct {
 
 	// Closing happens in two steps. First the work that users have started ends, and then the
 	// background work that it left behind.
-	userWork       workCounter     // calls, leases, and functions that run under a lease
-	backgroundWork workCounter     // calls to nodes that were not waited for, and subscriptions
+	userWork       workCounter     // API calls such as Lock, leases, and functions that run under a lease
+	backgroundWork workCounter     // subscriptions, and requests that may outlive their API call, such as releases
 	background     context.Context // canceled by Close once the user work has ended
 	stopBackground context.CancelFunc
 
@@ -116,7 +116,7 @@ func isNil(v any) bool {
 	return !value.IsValid() || value.Kind() == reflect.Pointer && value.IsNil()
 }
 
-// equal is a == b for values of any type, including those for which == would panic.
+// equal reports whether a == b. It returns false where == would panic.
 func equal(a, b any) bool {
 	return reflect.ValueOf(a).Comparable() && reflect.ValueOf(b).Comparable() && a == b
 }
@@ -154,7 +154,8 @@ func (c *Client) Shutdown(ctx context.Context) error {
 // such use is left to expire. Minimum hold times are always respected.
 //
 // Close waits for the releases and returns their errors. It waits at most [Options].Timeout for
-// running functions and for nodes that do not reply; whatever is left then expires by its TTL.
+// running functions and for nodes that do not reply; whatever is left then expires by its TTL. It then
+// waits up to another Timeout for the observer to receive the remaining events.
 func (c *Client) Close() error {
 	c.mu.Lock()
 	alreadyClosed := c.closed

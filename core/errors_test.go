@@ -53,7 +53,7 @@ func TestErrorsOfLock(t *testing.T) {
 		"no reply": {
 			fake.Hang, time.Minute, node0 + "no reply within 3s", []error{core.ErrTimeout}, observe.Outage,
 		},
-		"the client's own timeout": {
+		"the Redis client times out": {
 			fake.Reply(fmt.Errorf("read: %w", context.DeadlineExceeded)), time.Minute,
 			node0 + "no reply: read: context deadline exceeded", []error{core.ErrTimeout}, observe.Outage,
 		},
@@ -75,7 +75,7 @@ func TestErrorsOfLock(t *testing.T) {
 				"; see docs/running.md)",
 			nil, observe.Outage,
 		},
-		"another restart guard": {
+		"lock in use with a different RestartGuard": {
 			fake.Error("GUARDMISMATCH in use"), time.Minute,
 			node0 + "invalid configuration: GUARDMISMATCH in use", []error{core.ErrInvalid}, observe.Invalid,
 		},
@@ -101,6 +101,7 @@ func TestErrorsOfLock(t *testing.T) {
 func TestDeniedCommandIsNamed(t *testing.T) {
 	fake.Run(t, func(t *testing.T) {
 		node := fake.NewNode()
+		// The reply names only a line of the script. Line 7 of lua/publish.lua calls PUBLISH.
 		node.On("publish", fake.Error("ERR The user executing the script can't run this command script: "+
 			strings.Repeat("0", 40)+", on @user_script:7."))
 		err := resourceOf(newMutex(t, nil, node)).RequestRelease(t.Context())

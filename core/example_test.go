@@ -25,7 +25,8 @@ func ExampleLease() {
 	}
 }
 
-// The database rejects the write of a holder that has been paused until after its lease ended.
+// A holder may be paused until after its lease has ended. If a later holder has written the report by then, the
+// database rejects the stale write.
 func ExampleLease_Token() {
 	ctx := context.Background()
 	lease, err := locks.Mutex("report").Lock(ctx)
@@ -77,7 +78,8 @@ func ExampleLease_Extend() {
 	}
 }
 
-// Only a report that succeeds keeps the other replicas from trying for the rest of the hour.
+// If the report succeeds, other processes are kept out until an hour after the lock was acquired. If it fails,
+// they may try at once.
 func ExampleLease_HoldAtLeast() {
 	ctx := context.Background()
 	lease, err := locks.Mutex("report").TryLock(ctx)

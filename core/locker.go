@@ -20,9 +20,9 @@ type Locker interface {
 	// Name returns the name that the lock was created with.
 	Name() string
 
-	// Lock waits until the lock is acquired or ctx ends. If it would wait for a lease that ctx carries,
-	// it returns [ErrDeadlock] at once. If ctx ends just as the lock is granted, Lock may still return
-	// a lease, which must be released as usual.
+	// Lock waits until the lock is acquired or ctx ends. If it would wait for a lease that ctx carries (see
+	// [FromContext]), it returns [ErrDeadlock] at once. If ctx ends just as the lock is granted, Lock may still
+	// return a lease, which must be released as usual.
 	Lock(ctx context.Context) (*Lease, error)
 
 	// TryLock acquires the lock without waiting. Its error wraps [ErrNotAcquired] if another client
@@ -56,9 +56,10 @@ func WithoutLeases(ctx context.Context) context.Context {
 // carries, and nil otherwise. This module's locks check that themselves. A custom [Locker] that admits
 // only one holder should call Deadlock at the start of Lock.
 //
-// Readers do not wait for each other, so Deadlock returns nil for them, although RLock returns ErrDeadlock if
-// it finds a writer waiting in between. A semaphore waits only if ctx carries too many of its permits.
-// A custom Locker waits for the leases of any Locker that equals it.
+// If l is a read lock and ctx carries only read leases on it, Deadlock returns nil. RLock still returns
+// ErrDeadlock if a writer is queued, because that writer is waiting for those leases. For a semaphore, Deadlock
+// returns an error only if the permits that ctx carries leave too few for l. For a custom Locker, it returns an
+// error if ctx carries a lease whose [LeaseConfig].Lock equals l, after both have been unwrapped.
 func Deadlock(ctx context.Context, l Locker) error {
 	if own := liveLeasesOn(ctx, l); len(own) > 0 && !hasRoomBeside(Innermost(l), own) {
 		return fmt.Errorf("redlatch: lock %q: %w", l.Name(), deadlockError(own[0]))
@@ -110,16 +111,17 @@ func hasRoomBeside(wanted Locker, leases []*Lease) bool {
 		return false
 	}
 
-	weight, readers := 0, 0
+	// A reader has a Weight of 0, and shares the lock only with other readers.
+	heldWeight, readers := 0, 0
 	for _, lease := range leases {
-		held := Innermost(lease.lock).(*Resource).spec.Weight
-		weight += held
-		if held == 0 {
+		weight := Innermost(lease.lock).(*Resource).spec.Weight
+		heldWeight += weight
+		if weight == 0 {
 			readers++
 		}
 	}
 	if r.spec.Weight == 0 {
-		return weight == 0
+		return heldWeight == 0
 	}
-	return readers == 0 && weight+r.spec.Weight <= r.spec.Capacity
+	return readers == 0 && heldWeight+r.spec.Weight <= r.spec.Capacity
 }

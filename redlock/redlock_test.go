@@ -45,7 +45,10 @@ func TestWhatEachMethodSends(t *testing.T) {
 			call := node.Last("acquire")
 			id, _ := ids.Parse(call.ID())
 			want.Equal(t, name+": keys", call.Keys, tt.keys)
-			want.Equal(t, name+": arguments", call.Args[1:5], []string{tt.mode, "1000", "6000", tt.tokens})
+			want.Equal(t, name+": mode", call.Arg(2), tt.mode)
+			want.Equal(t, name+": TTL", call.Arg(3), "1000")
+			want.Equal(t, name+": TTL plus the default token retention", call.Arg(4), "6000")
+			want.Equal(t, name+": number of tokens", call.Arg(5), tt.tokens)
 			want.Equal(t, name+": mode in the ID", id.Mode, tt.modeInID)
 			want.Equal(t, name+": has a queue entry", call.Arg(6) != "", tt.waits)
 		}

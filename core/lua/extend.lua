@@ -1,8 +1,8 @@
 -- extend.lua: keeps a holder for at least ttl more ms, and makes sure that the node has its fencing
 -- token. It never adds a holder and never shortens a TTL, so it is safe to run twice or late.
 --
--- It gets only keys that exist while the lock is held. Redis Cluster rejects a call that names a
--- missing key while the slot is being migrated.
+-- While a slot is being migrated, Redis Cluster rejects a call that names a missing key. So the client passes
+-- only the keys that exist while the lock is held: never the queue's, and stateKey only if the lock uses it.
 --
 -- Replies OK, REFUSED or REVOKED.
 
@@ -21,6 +21,9 @@ if stateKey then
   if token > tonumber(redis.call('HGET', stateKey, 'token') or 0) then
     redis.call('HSET', stateKey, 'token', integer(token))
   end
-  keepKey(stateKey, stateTTL + math.max(0, math.ceil((token - now()) / 1000)))
+
+  -- Tokens follow the clock, in microseconds. The key must outlive the moment at which the clock overtakes the token.
+  local tokenLeadMillis = math.max(0, math.ceil((token - now()) / 1000))
+  keepKey(stateKey, stateTTL + tokenLeadMillis)
 end
 return OK

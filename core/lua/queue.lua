@@ -24,7 +24,8 @@ local function openQueue()
   -- Adds id to the queue, or refreshes its entry. Without a ticket, it keeps its position or goes to
   -- the back. Returns its ticket and whether it was already queued.
   function queue.add(entry, ticket)
-    local wasQueued = redis.call('HDEL', waitersKey, id) == 1 -- first, as it works on a full server
+    -- HDEL must be the first write, so that a server at maxmemory accepts the script; see prelude.lua.
+    local wasQueued = redis.call('HDEL', waitersKey, id) == 1
     ticket = ticket or tonumber(redis.call('ZSCORE', queueKey, id) or nil)
     if not ticket then
       local last = redis.call('ZRANGE', queueKey, '-1', '-1', 'WITHSCORES')[2]
@@ -66,14 +67,14 @@ local function openQueue()
     end
   end
 
-  -- Makes a waiter run acquire again. If the user may not publish, the waiter's next poll does.
+  -- Wakes a waiter, so that it runs acquire again. If the ACL forbids PUBLISH, it does so at its next poll.
   local function notify(waiter)
     if waiter and waiter.id ~= id then
       redis.pcall('PUBLISH', waiter.channel, 'wake ' .. waiter.id)
     end
   end
 
-  -- Waiters time their polls by the holder's TTL. This tells the first one that it has changed.
+  -- Wakes the first waiter. Call it when the holder's TTL has changed, because waiters time their polls by it.
   function queue.notifyFirst()
     notify(queue.first())
   end

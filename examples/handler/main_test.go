@@ -39,7 +39,7 @@ func TestResponseSaysWhetherOrderWasCharged(t *testing.T) {
 	tests := []struct {
 		name           string
 		before, during step
-		wantCharged    bool
+		wantCalled     bool // whether charge is called
 		wantStatus     int
 		wantBody       string
 	}{
@@ -55,9 +55,9 @@ func TestResponseSaysWhetherOrderWasCharged(t *testing.T) {
 	for _, test := range tests {
 		t.Run(test.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				node, charged := &redlatchtest.Node{}, false
+				node, called := &redlatchtest.Node{}, false
 				s := &service{redlatchtest.New(t, nil, node), func(context.Context, string) error {
-					charged = true
+					called = true
 					return test.during(t, node)
 				}}
 				if err := test.before(t, node); err != nil {
@@ -67,14 +67,14 @@ func TestResponseSaysWhetherOrderWasCharged(t *testing.T) {
 				response := request(s, "POST", "/orders/7/charge")
 				node.Recover()
 
-				if charged != test.wantCharged {
-					t.Errorf("charge was called: %v, want %v", charged, test.wantCharged)
+				if called != test.wantCalled {
+					t.Errorf("charge was called: %v, want %v", called, test.wantCalled)
 				}
 				body := response.Body.String()
 				if response.Code != test.wantStatus || !strings.Contains(body, test.wantBody) {
 					t.Errorf("got %d %q, want %d %q", response.Code, body, test.wantStatus, test.wantBody)
 				}
-				if charged && response.Header().Get("Retry-After") != "" {
+				if called && response.Header().Get("Retry-After") != "" {
 					t.Error("the client was told to retry, although the order may have been charged")
 				}
 			})

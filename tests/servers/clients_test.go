@@ -157,7 +157,11 @@ func connectSubscribed(t *testing.T, c client, e endpoint) *redlatch.Provider {
 	t.Helper()
 	var subscribed atomic.Bool
 	opts := noPolling()
-	opts.Observer = func(e observe.Event) { subscribed.CompareAndSwap(false, e.Kind == observe.Subscribed) }
+	opts.Observer = func(event observe.Event) {
+		if event.Kind == observe.Subscribed {
+			subscribed.Store(true)
+		}
+	}
 	p := c.connect(t, opts, e)
 
 	mustLock(t, p.Mutex(t.Name())).ReleaseRequested() // subscribes for as long as the lease is held

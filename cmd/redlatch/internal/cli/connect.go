@@ -103,9 +103,12 @@ func (a *app) newNode(text string) (node, error) {
 	return node{addr: u.Host + u.Path, client: client}, err
 }
 
-// newClient returns a client that leaves retries to the library, and so reports a dead node at once.
+// newClient returns a go-redis client that leaves retries to redlatch, and so reports a dead node at once.
 func newClient(topology, rawURL string, files tlsFiles, timeout time.Duration) (redis.UniversalClient, error) {
-	const noRetries = -1
+	const (
+		dialOnce  = 1 // despite its name, DialerRetries counts the first attempt too
+		noRetries = -1
+	)
 
 	switch topology {
 	case "":
@@ -113,7 +116,8 @@ func newClient(topology, rawURL string, files tlsFiles, timeout time.Duration) (
 		if err != nil {
 			return nil, err
 		}
-		opts.ContextTimeoutEnabled, opts.DialerRetries, opts.MaxRetries = true, 1, noRetries
+		opts.ContextTimeoutEnabled = true
+		opts.DialerRetries, opts.MaxRetries = dialOnce, noRetries
 		opts.DialTimeout, opts.ReadTimeout = timeout, timeout
 		if err := files.addTo(opts.TLSConfig); err != nil {
 			return nil, err
@@ -128,7 +132,8 @@ func newClient(topology, rawURL string, files tlsFiles, timeout time.Duration) (
 		if opts.MasterName == "" {
 			return nil, errors.New("a Sentinel URL needs the parameter master_name")
 		}
-		opts.ContextTimeoutEnabled, opts.DialerRetries, opts.MaxRetries = true, 1, noRetries
+		opts.ContextTimeoutEnabled = true
+		opts.DialerRetries, opts.MaxRetries = dialOnce, noRetries
 		opts.DialTimeout, opts.ReadTimeout = timeout, timeout
 		if err := files.addTo(opts.TLSConfig); err != nil {
 			return nil, err
@@ -140,7 +145,8 @@ func newClient(topology, rawURL string, files tlsFiles, timeout time.Duration) (
 		if err != nil {
 			return nil, err
 		}
-		opts.ContextTimeoutEnabled, opts.DialerRetries, opts.MaxRetries = true, 1, noRetries
+		opts.ContextTimeoutEnabled = true
+		opts.DialerRetries, opts.MaxRetries = dialOnce, noRetries
 		opts.DialTimeout, opts.ReadTimeout = timeout, timeout
 		if err := files.addTo(opts.TLSConfig); err != nil {
 			return nil, err

@@ -21,23 +21,23 @@ const (
 
 // commandEnvironment returns the environment for the command of redlatch run, which must not learn the nodes'
 // passwords.
-func commandEnvironment(lockName string, n nesting) []string {
+func commandEnvironment(lockName string, r lockRequest) []string {
 	env := slices.DeleteFunc(os.Environ(), func(entry string) bool {
 		urls, isNodes := strings.CutPrefix(entry, nodesVariable+"=")
 		return isNodes && mayContainPassword(urls)
 	})
-	held := os.Getenv(heldVariable) + ";" + fmt.Sprintf(heldFormat, n.digest, n.isReader, os.Getpid())
+	held := os.Getenv(heldVariable) + ";" + fmt.Sprintf(heldFormat, r.digest, r.isReader, os.Getpid())
 	return append(env, lockVariable+"="+lockName, heldVariable+"="+held)
 }
 
-// A nesting describes a job's lock for comparison with the entries of heldVariable.
-type nesting struct {
+// A lockRequest describes the lock that a job wants, for comparison with the entries of heldVariable.
+type lockRequest struct {
 	digest   string // of the nodes, the key, and whether it is a reader-writer lock
 	isReader bool
 	permits  int
 }
 
-func (s *session) nestingOf(j *job) nesting {
+func (s *session) lockRequestOf(j *job) lockRequest {
 	var addrs []string
 	for _, n := range s.nodes {
 		addrs = append(addrs, n.addr)
@@ -45,22 +45,22 @@ func (s *session) nestingOf(j *job) nesting {
 	slices.Sort(addrs)
 
 	digest := sha256.Sum256(fmt.Appendf(nil, "%q %q %t", addrs, s.options.KeyPrefix+j.name, j.shared || j.exclusive))
-	return nesting{digest: fmt.Sprintf("%x", digest[:8]), isReader: j.shared, permits: max(j.permits, 1)}
+	return lockRequest{digest: fmt.Sprintf("%x", digest[:8]), isReader: j.shared, permits: max(j.permits, 1)}
 }
 
 // wouldDeadlock reports whether the enclosing calls leave no room in the lock.
-func (n nesting) wouldDeadlock() bool {
+func (r lockRequest) wouldDeadlock() bool {
 	conflicts := 0
 	for entry := range strings.SplitSeq(os.Getenv(heldVariable), ";") {
-		var held nesting
+		var held lockRequest
 		var pid int
 		_, err := fmt.Sscanf(entry, heldFormat, &held.digest, &held.isReader, &pid)
-		if err != nil || held.digest != n.digest || (held.isReader && n.isReader) {
+		if err != nil || held.digest != r.digest || (held.isReader && r.isReader) {
 			continue
 		}
 		if guardian.ProcessExists(pid) { // with --leave-running, the enclosing call may have ended
 			conflicts++
 		}
 	}
-	return conflicts >= n.permits
+	return conflicts >= r.permits
 }

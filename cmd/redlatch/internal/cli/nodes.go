@@ -69,7 +69,8 @@ func parseNodeURL(text string) (*url.URL, error) {
 	}
 
 	// An unescaped comma, slash, ? or # in a password cuts it in two. The first half would be taken for a host,
-	// and show up in error messages.
+	// and show up in error messages. The @ in the second half reveals the mistake. After a comma, which separates
+	// nodes, that half looks like a URL with a user but no scheme. Otherwise the @ is in the path, query or fragment.
 	u, err := url.Parse(text)
 	if err != nil || (u.User != nil && !hasScheme) || strings.Contains(u.EscapedPath()+u.RawQuery+u.Fragment, "@") {
 		return nil, errors.New("invalid URL; expected redis://user:password@host:6379/0 or similar, " +

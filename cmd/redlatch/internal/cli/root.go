@@ -21,8 +21,8 @@ const rootHelp = `Run commands under distributed locks on Redis, and inspect and
 
 A node is one independent Redis deployment. The nodes come from --node, or else from the variable REDLATCH_NODES
 (separated by spaces or commas), or else from the file /etc/redlatch/nodes (one per line; REDLATCH_NODES_FILE
-names another file). All clients must list the same nodes, and semaphores use only the first. Keep passwords in
-the file, because other users can see a program's arguments. A node has one of these forms:
+names another file). All clients must list the same nodes in the same order, because semaphores use only the first.
+Keep passwords in the file, because other users can see a program's arguments. A node has one of these forms:
 
     host:6379
     redis://user:password@host:6379/0

@@ -177,8 +177,8 @@ func (a *app) run(ctx context.Context, j *job) error {
 	if err := j.validate(expiry); err != nil {
 		return err
 	}
-	nesting := s.nestingOf(j)
-	if nesting.wouldDeadlock() {
+	request := s.lockRequestOf(j)
+	if request.wouldDeadlock() {
 		return fmt.Errorf("deadlock: an enclosing redlatch run holds %q, and is waiting for this command", j.name)
 	}
 
@@ -188,7 +188,7 @@ func (a *app) run(ctx context.Context, j *job) error {
 		KillAfter:    j.killAfter,
 		PollInterval: expiry / 100,
 		LeaveRunning: j.leaveRunning,
-	}, commandEnvironment(j.name, nesting))
+	}, commandEnvironment(j.name, request))
 	if err != nil {
 		return &exitError{exitCannotExecute, err}
 	}
