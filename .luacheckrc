@@ -14,7 +14,7 @@ local shared = {
   -- core/lua/holderset.lua
   'expiredHolders',
   -- core/lua/queue.lua
-  'canAdmit', 'openQueue',
+  'openQueue',
   -- owned/lua/record.lua
   'recordKey', 'keepRecord',
 }

@@ -60,7 +60,7 @@ func (c *cohort) end() {
 func (h *heldLock) passOnLocked(now Instant) bool {
 	previous := h.current
 	hasSpareToken := previous.token < h.lastToken
-	inMinimumHold := now.monotonic.Before(h.holdUntil)
+	inMinimumHold := now.monotonic.Before(h.holdUntilLocked())
 	hasMinValidity := now.until(h.deadline) >= h.resource.timing.minValidity
 	if h.cohort == nil || h.stopped || !hasSpareToken || inMinimumHold || !hasMinValidity {
 		return false

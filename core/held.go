@@ -27,11 +27,14 @@ type heldLock struct {
 	current *lockLease
 	timer   *time.Timer // runs tick at extendAt or at deadline
 
-	deadline  Instant   // a quorum keeps the lock at least until then; never extended once it has passed
-	extendAt  Instant   // when the next automatic extension is due
-	extending bool      // an automatic extension is in flight
-	version   int64     // numbers the calls of Lease.Extend
-	holdUntil time.Time // the end of the minimum hold time
+	deadline  Instant // a quorum keeps the lock at least until then; never extended once it has passed
+	extendAt  Instant // when the next automatic extension is due
+	extending bool    // an automatic extension is in flight
+	version   int64   // numbers the calls of Lease.Extend
+
+	// These are the ends of minimum hold times. A call of Lease.HoldAtLeast counts unless it has failed.
+	confirmedHold time.Time   // the latest of the calls that have succeeded
+	pendingHolds  []time.Time // of the calls in flight
 
 	tokenWasUsed bool  // the application has read, or may yet read, the token of a lease that has ended
 	stopped      bool  // the last lease has ended, and the lock is no longer extended
@@ -65,6 +68,17 @@ func (r *Resource) hold(acquired Acquired, c *caller, cohort *cohort) (*Lease, e
 	h.timer = time.AfterFunc(h.timeToNextTickLocked(now), h.tick)
 	firstToken := acquired.Token - int64(max(acquired.Tokens-1, 0))
 	return h.startLeaseLocked(c, firstToken, now), nil
+}
+
+// holdUntilLocked returns the end of the minimum hold time, or the zero time if there is none.
+func (h *heldLock) holdUntilLocked() time.Time {
+	latest := h.confirmedHold
+	for _, until := range h.pendingHolds {
+		if until.After(latest) {
+			latest = until
+		}
+	}
+	return latest
 }
 
 func (h *heldLock) extensionIsScheduledLocked() bool {
@@ -258,7 +272,7 @@ func (h *heldLock) sendReleaseLocked() (wait func(context.Context) error) {
 		return func(context.Context) error { return nil }
 	}
 	h.released = true
-	return h.grant.Release(ReleaseRequest{tokenWasUsed: h.tokenWasUsed, holdUntil: h.holdUntil})
+	return h.grant.Release(ReleaseRequest{tokenWasUsed: h.tokenWasUsed, holdUntil: h.holdUntilLocked()})
 }
 
 // close ends the lease because the client is closing. It also releases the lock, unless Run is using it or

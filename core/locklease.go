@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/redlatch/redlatch/observe"
@@ -107,7 +108,7 @@ func (l *lockLease) setTTL(ctx context.Context, ttl time.Duration) error {
 		h.resetTimerLocked(now)
 	}
 	h.version++
-	req := ExtendRequest{ttl: max(ttl, time.Until(h.holdUntil)), version: h.version, mayShorten: true}
+	req := ExtendRequest{ttl: max(ttl, time.Until(h.holdUntilLocked())), version: h.version, mayShorten: true}
 	h.mu.Unlock()
 
 	return h.extend(ctx, req, func(sentAt, now Instant) {
@@ -125,10 +126,11 @@ func (l *lockLease) holdAtLeast(ctx context.Context, d time.Duration) error {
 	// The time is recorded before it is stored, so that a concurrent Extend does not cut it short.
 	h.mu.Lock()
 	now := h.checkDeadlineLocked()
-	previous := h.holdUntil
-	if until.After(previous) && h.current == l {
-		h.holdUntil = until
+	if h.current != l { // the lease has just ended, and the lock has passed to another
+		h.mu.Unlock()
+		return l.endCause()
 	}
+	h.pendingHolds = append(h.pendingHolds, until)
 	remaining := until.Sub(now.monotonic)
 	alreadyCovered := remaining <= max(now.until(h.deadline), 0)
 
@@ -136,17 +138,18 @@ func (l *lockLease) holdAtLeast(ctx context.Context, d time.Duration) error {
 	req := ExtendRequest{ttl: remaining, token: h.lastToken, version: h.version}
 	h.mu.Unlock()
 
-	if alreadyCovered {
-		return nil
-	}
-
 	// The nodes must keep the lock for that long even if this process dies right now.
-	err := h.extend(ctx, req, func(_, _ Instant) {})
+	var err error
+	if !alreadyCovered {
+		err = h.extend(ctx, req, func(_, _ Instant) {})
+	}
 
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if err != nil && h.holdUntil.Equal(until) {
-		h.holdUntil = previous
+	i := slices.Index(h.pendingHolds, until)
+	h.pendingHolds = slices.Delete(h.pendingHolds, i, i+1)
+	if err == nil && until.After(h.confirmedHold) {
+		h.confirmedHold = until
 	}
 	return err
 }

@@ -51,7 +51,7 @@ local function takeLock()
     if tonumber(ttl) < SHORT_TTL then openQueue().notifyFirst() end -- so that it retries when the TTL ends
   elseif holds(id) then
     replace(id, id, integer(math.max(ttl, timeLeft(id))))
-  elseif redis.call('EXISTS', queueKey) == 0 and canAdmit(id, mode) then
+  elseif redis.call('EXISTS', queueKey) == 0 and hasRoomFor(mode) then
     admit(id, mode, ttl)
   else
     return false
@@ -61,6 +61,11 @@ end
 
 if redis.call('EXISTS', holdersKey, queueKey) == 0 then -- a shortcut for a lock that is idle
   admit(id, mode, ttl)
+elseif holds(REVOKED_FROM .. id) or holds(RELEASED_BY .. id) then
+  -- This ID has had its turn, and the call is a late or repeated one. A shared lock may have room for it, but
+  -- admitting it would undo a revocation. It is kept out of the queue too, where it would block other waiters.
+  if entry == '' then return {REFUSED} end
+  return {QUEUED, ticket, 1, nextExpiry(), 1}
 elseif not takeLock() then
   local queue, wasQueued = openQueue(), false
   if entry ~= '' then

@@ -11,12 +11,6 @@
 -- When a script finds room for the first waiter, it reserves the lock for that waiter. The waiter must
 -- claim it by running acquire again within its claim window, or the reservation expires.
 
--- Reports whether an ID can become a holder. One that has been revoked cannot, even if a shared lock has
--- room for it. Otherwise a delayed copy of its acquire call would undo the revocation.
-local function canAdmit(candidateID, mode)
-  return hasRoomFor(mode) and not holds(REVOKED_FROM .. candidateID)
-end
-
 -- Returns the queue's functions. They are created on demand, because most calls find no waiters.
 local function openQueue()
   local queue = {}
@@ -82,7 +76,7 @@ local function openQueue()
   -- Reserves the lock for as many waiters at the front of the queue as fit, and notifies them.
   function queue.handOver()
     for waiter in queue.first do
-      if not canAdmit(waiter.id, waiter.mode) then return end
+      if not hasRoomFor(waiter.mode) then return end
 
       queue.remove(waiter.id)
       admit(RESERVED_FOR .. waiter.id, waiter.mode, waiter.claimWindow)

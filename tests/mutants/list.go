@@ -189,8 +189,8 @@ var mutants = []mutant{
 	{
 		rule: "A newcomer does not overtake the waiters.",
 		file: "core/lua/acquire.lua",
-		from: "redis.call('EXISTS', queueKey) == 0 and canAdmit(id, mode)",
-		to:   "canAdmit(id, mode)",
+		from: "redis.call('EXISTS', queueKey) == 0 and hasRoomFor(mode)",
+		to:   "hasRoomFor(mode)",
 		test: "tests/virtual/TestWaitingWriterStopsLaterReaders",
 	},
 	{
@@ -333,16 +333,16 @@ var mutants = []mutant{
 	{
 		rule: "A delayed acquire does not admit an ID that has been revoked.",
 		file: "core/lua/acquire.lua",
-		from: "canAdmit(id, mode)",
-		to:   "hasRoomFor(mode)",
+		from: "holds(REVOKED_FROM .. id) or ",
+		to:   "",
 		test: "tests/virtual/TestDelayedAcquireDoesNotUndoARevocation",
 	},
 	{
-		rule: "A lock is not reserved for an ID that has been revoked.",
-		file: "core/lua/queue.lua",
-		from: "canAdmit(waiter.id, waiter.mode)",
-		to:   "hasRoomFor(waiter.mode)",
-		test: "tests/virtual/TestDelayedAcquireDoesNotUndoARevocation",
+		rule: "A delayed acquire does not admit an ID during its minimum hold time.",
+		file: "core/lua/acquire.lua",
+		from: " or holds(RELEASED_BY .. id)",
+		to:   "",
+		test: "tests/virtual/TestDelayedCallsDoNotFreeASlotDuringItsMinimumHoldTime",
 	},
 	{
 		rule: "A lease ends before its release is sent.",
@@ -654,14 +654,14 @@ var mutants = []mutant{
 	{
 		rule: "Extend does not cut a minimum hold time short, even one that is in flight.",
 		file: "core/locklease.go",
-		from: "max(ttl, time.Until(h.holdUntil))",
+		from: "max(ttl, time.Until(h.holdUntilLocked()))",
 		to:   "ttl",
 		test: "core/TestExtendRespectsAMinimumHoldThatIsInFlight",
 	},
 	{
 		rule: "A lock is not passed on within a process during its minimum hold time.",
 		file: "core/cohort.go",
-		from: "now.monotonic.Before(h.holdUntil)",
+		from: "now.monotonic.Before(h.holdUntilLocked())",
 		to:   "false",
 		test: "tests/virtual/TestMinimumHoldTimeAppliesWithinTheProcess",
 	},

@@ -270,13 +270,16 @@ func TestRevokedHolderKeepsOthersOutUntilItReleases(t *testing.T) {
 	})
 }
 
+// sharedLocks have room for another holder while one holds them.
+var sharedLocks = map[string]func(*process) redlatch.Locker{
+	"reader": (*process).reader,
+	"permit": func(p *process) redlatch.Locker { return p.permits(1, 3) },
+}
+
 // A shared lock has room for the revoked ID again. If a node admitted it, the lease would go on, with a different slot,
 // and a second revocation could replace the first one's TTL with a shorter one.
 func TestDelayedAcquireDoesNotUndoARevocation(t *testing.T) {
-	for name, lock := range map[string]func(*process) redlatch.Locker{
-		"reader": (*process).reader,
-		"permit": func(p *process) redlatch.Locker { return p.permits(1, 2) },
-	} {
+	for name, lock := range sharedLocks {
 		for method, acquire := range map[string]func(*world, redlatch.Locker) *redlatch.Lease{
 			"Lock":    (*world).lock,
 			"TryLock": (*world).tryLock,
@@ -286,13 +289,35 @@ func TestDelayedAcquireDoesNotUndoARevocation(t *testing.T) {
 				lease := acquire(w, lock(p))
 				w.revoke(operator)
 
-				for range 2 { // the first copy may only join the queue, and the second claim its turn
-					w.replay(p.sentCalls("acquire"))
-				}
+				w.replay(p.sentCalls("acquire"))
 				wantEqual(w, "the only holder is revoked", w.onlyHolder(operator).Revoked, true)
+				w.wantFree(operator)
 				w.wantError(lease.Confirm(w.ctx), redlatch.ErrLost, redlatch.ErrRevoked)
 			})
 		}
+	}
+}
+
+// The reply to the grant is lost, so the caller is still waiting when its ID is revoked.
+func TestRevokedWaiterDoesNotBlockOthers(t *testing.T) {
+	for name, lock := range sharedLocks {
+		runNamed(t, name, 1, func(w *world) {
+			p, other := w.newProcess(), w.newProcess()
+			p.inject("acquire", once, func(b batch) ([]any, error) {
+				_, _ = b.send()
+				time.Sleep(100 * ms)
+				return nil, errBroken
+			})
+			revoked := w.wait(lock(p))
+			w.revoke(lock(other))
+
+			time.Sleep(10 * time.Second)
+			w.wantWaiting(revoked)
+			wantBetween(w, "its calls in 10 s", p.calls("acquire"), 2, 100)
+			w.wantFree(lock(other))
+
+			w.release(revoked.granted(expiry))
+		})
 	}
 }
 

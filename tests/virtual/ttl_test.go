@@ -533,3 +533,36 @@ func TestExtendIsNotSentIfItsContextHasEnded(t *testing.T) {
 		w.wantFree(k.rival(w.newProcess()))
 	})
 }
+
+func TestFailedHoldAtLeastDoesNotUndoAConcurrentShorterOne(t *testing.T) {
+	runKinds(t, allKinds, func(w *world, k kind) {
+		p, rival := w.newProcess(), k.rival(w.newProcess())
+		lease := w.lock(k.lock(p))
+		p.inject("extend", once, func(batch) ([]any, error) {
+			time.Sleep(100 * ms)
+			return nil, errors.New("the proxy has failed")
+		})
+		longer := w.inBackground(func() error { return lease.HoldAtLeast(w.ctx, time.Minute) })
+		w.mustSucceed(lease.HoldAtLeast(w.ctx, 20*time.Second))
+		w.wantError(longer.result(time.Second), errNode)
+
+		w.release(lease)
+		time.Sleep(19 * time.Second)
+		w.wantBusy(rival)
+		time.Sleep(time.Second)
+		w.wantFree(rival)
+	}, 1)
+}
+
+func TestDelayedCallsDoNotFreeASlotDuringItsMinimumHoldTime(t *testing.T) {
+	run(t, 1, func(w *world) {
+		p := w.newProcess()
+		lease := w.lock(p.permits(1, 2))
+		w.mustSucceed(lease.HoldAtLeast(w.ctx, time.Minute))
+		w.release(lease)
+
+		w.replay(p.sentCalls("acquire"))
+		w.replay(p.sentCalls("release"))
+		wantEqual(w, "the next holder's slot", w.lock(w.newProcess().permits(1, 2)).Slot(), 1)
+	})
+}
