@@ -46,6 +46,8 @@ func Revoke(ctx context.Context, lock core.Locker, id string) error {
 // RevokeNow is like [Revoke], but passes the lock to the next waiter at once. Until the revoked holder finds
 // out, which takes up to Options.ExtensionCadence, there are two holders, and only fencing tokens can stop its
 // writes. The cause of its context wraps [core.ErrLost], but not ErrRevoked.
+//
+// Unlike with Revoke, a delayed copy of the holder's acquire request can restore its lock. Use [Inspect] to check.
 func RevokeNow(ctx context.Context, lock core.Locker, id string) error {
 	return revoke(ctx, lock, id, true)
 }

@@ -1,5 +1,6 @@
 -- commit.lua: turns a mutex that id has just acquired into an owned lock. It never acquires the mutex and
--- never shortens its TTL, so it is safe to run twice or late.
+-- never shortens its TTL, so it is safe to run twice. After a late copy of the acquire call, a late copy of this
+-- one restores the lock with its old token; docs/guarantees.md states that limit.
 --
 -- Replies OK, or REFUSED if id does not hold the mutex.
 
