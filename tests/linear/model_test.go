@@ -125,11 +125,19 @@ func (l *lock) apply(req request, got reply) bool {
 }
 
 func (l *lock) acquire(req request, got reply) bool {
+	waits := req.ClaimWindow != 0
+
+	// A late call of a holder that has released the lock changes nothing during its minimum hold time.
+	if _, wasReleased := l.holders[releasedBy+req.ID]; wasReleased {
+		if waits {
+			return got == reply{Status: queued, Ticket: req.Ticket, Position: 1}
+		}
+		return got.Status == refused
+	}
+
 	if l.claim(req) {
 		return l.checkGrant(req, got)
 	}
-
-	waits := req.ClaimWindow != 0
 	if waits {
 		l.enqueue(req)
 	}
