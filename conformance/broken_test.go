@@ -19,6 +19,7 @@ import (
 type bug func(a *adapter)
 
 // bugs has at least one entry for each case of the suite. The case must fail with a message that matches want.
+// If scheduling decides which step of a case runs into the bug, want must match the symptom and not the step.
 var bugs = []struct {
 	caseName string
 	bug      bug
@@ -77,11 +78,11 @@ var bugs = []struct {
 	{"Locks/Extension", fakesScript("extend.lua"), "while it is held"},
 
 	{"Faults/CanceledInFlight", fakesScript("release.lua"), "locking"},
-	{"Faults/LostReply", flattensErrors, "locking"},
+	{"Faults/LostReply", flattensErrors, "adapter: "},
 	{"Faults/DuplicateRequests", usesPrivateKeys, "while it is held"},
 	{"Faults/FlushedScriptCache", assumesScriptsStayCached, "Confirm after SCRIPT FLUSH"},
-	{"Faults/ClosedConnections", flattensErrors, "EOF"},
-	{"Faults/HungMinority", sharesOneConnectionAcrossNodes(), "locking"},
+	{"Faults/ClosedConnections", flattensErrors, "adapter: "},
+	{"Faults/HungMinority", sharesOneConnectionAcrossNodes(), "no reply within"},
 	{"Faults/StallLeavesThePoolAlone", replacesItsClientAfterAnError, "an idle connection was closed"},
 	{"Faults/HungServer", ignoresContext, "had not returned"},
 	{"Faults/SilentSubscription", ignoresContext, "subscribe again"},
