@@ -8,7 +8,7 @@ max_line_length = 120
 local shared = {
   -- core/lua/prelude.lua
   'holdersKey', 'stateKey', 'queueKey', 'waitersKey', 'id', 'onGrant', 'now', 'nowMillis', 'integer', 'keepKey',
-  'REFUSED', 'OK', 'QUEUED', 'REVOKED', 'RESERVED_FOR', 'REVOKED_FROM', 'RELEASED_BY',
+  'REFUSED', 'OK', 'QUEUED', 'REVOKED', 'RESERVED_FOR', 'REVOKED_FROM', 'RELEASED_BY', 'MAX_PROPOSAL_SKEW',
   -- the rules of each kind of lock
   'holds', 'timeLeft', 'hasRoomFor', 'admit', 'replace', 'evict', 'nextExpiry', 'listHolders',
   -- core/lua/holderset.lua

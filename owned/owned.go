@@ -36,6 +36,8 @@ import (
 var (
 	//go:embed lua/record.lua
 	recordLua string
+	//go:embed lua/admit.lua
+	admitLua string
 	//go:embed lua/commit.lua
 	commitLua string
 	//go:embed lua/confirm.lua
@@ -52,7 +54,7 @@ var (
 	mutexKind = redlock.MutexSpec().Kind
 	spec      = func() core.Spec {
 		s := redlock.MutexSpec()
-		s.Kind = mutexKind.With(recordLua + undoLua)
+		s.Kind = mutexKind.With(recordLua + admitLua + undoLua)
 		s.Mode, s.ModeInID, s.ExtraKey = "owned", true, "owner"
 		return s
 	}()

@@ -15,9 +15,6 @@ local proposedToken = tonumber(ARGV[7] or 0) -- the client's clock in microsecon
 local ticket = tonumber(ARGV[8] or 0)   -- the caller's ticket; 0 if it has none yet
 local guard = ARGV[9]                   -- the restart guard in ms; nil for none
 
--- A proposed token is ignored if it differs from the server's clock by more microseconds than this.
-local MAX_PROPOSAL_SKEW = 1000000
-
 -- A lock with a TTL of fewer ms than this may expire between two polls of the next waiter.
 local SHORT_TTL = 1000
 

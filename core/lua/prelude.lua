@@ -30,6 +30,10 @@ local RESERVED_FOR = 'reserved:' -- a waiter whose turn has come, until it claim
 local REVOKED_FROM = 'revoked:'  -- a holder that an operator has revoked, until it releases
 local RELEASED_BY = 'released:'  -- a former holder, until its minimum hold time is over
 
+-- A fencing token that a client proposes is ignored if it differs from the server's clock by more
+-- microseconds than this.
+local MAX_PROPOSAL_SKEW = 1000000
+
 -- A kind may set this to a function(mode, token) that runs when id has been granted the lock. Its
 -- result, if any, is the holder's slot.
 local onGrant

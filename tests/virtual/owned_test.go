@@ -232,6 +232,47 @@ func TestDelayedCallsDoNotAffectALaterAcquisitionByTheSameOwner(t *testing.T) {
 	})
 }
 
+// Late copies of both requests of an Acquire must not restore its lock, because a later holder has had a higher token.
+func TestDelayedAcquireDoesNotRestoreAnOldToken(t *testing.T) {
+	for name, delay := range map[string]time.Duration{
+		"the nodes remember the higher token": fewRoundTrips,
+		"the nodes have forgotten it":         retention + time.Second,
+	} {
+		t.Run(name, func(t *testing.T) {
+			runOn1And3(t, func(w *world) {
+				p := w.newProcess()
+				w.own(p, "alice", time.Minute)
+				w.mustSucceed(p.owned().Release(w.ctx, "alice"))
+				lease := w.lock(w.newProcess().mutex())
+				higherToken := lease.Token()
+				w.release(lease)
+
+				time.Sleep(delay)
+				w.replay(p.sentCalls("acquire"))
+				w.replay(p.sentCalls("commit"))
+
+				// The late acquire has taken the mutex, but only for a short time and without an owner.
+				w.wantHeldBy(errorOf(p.owned().Acquire(w.ctx, "alice", time.Minute, nil)), owned.Record{}, false)
+				time.Sleep(3 * timeout)
+				wantEqual(w, "the token has risen", w.own(p, "alice", time.Minute).Token > higherToken, true)
+			})
+		})
+	}
+}
+
+func TestDelayedAcquireDoesNotRestoreTheOwnerOfARevokedLock(t *testing.T) {
+	runOn1And3(t, func(w *world) {
+		p := w.newProcess()
+		w.own(p, "alice", time.Minute)
+		w.mustSucceed(admin.RevokeNow(w.ctx, p.mutex(), w.onlyHolder(p.mutex()).ID))
+		time.Sleep(fewRoundTrips)
+		wantEqual(w, "the record exists", w.nodes[0].exists(recordKey), true)
+
+		w.replay(p.sentCalls("acquire"))
+		w.wantOwner(owned.Record{})
+	})
+}
+
 // failAfterCommit makes an Acquire by alice fail although the nodes have stored its record. The release that undoes
 // it reaches them after the given delay.
 func (w *world) failAfterCommit(releaseDelay time.Duration) {
@@ -488,6 +529,19 @@ func TestOwnedLockIsStoredOnASlowNode(t *testing.T) {
 		p.conns[2].inject("acquire", once, delayRequest(20*ms))
 		w.own(p, "alice", time.Minute)
 		wantEqual(w, "the slow node has the record", w.nodes[2].exists(recordKey), true)
+	})
+}
+
+// The nodes ignore a token that such a client proposes, so the slow node issues a higher one than the lock gets.
+func TestOwnedLockIsStoredOnASlowNodeIfTheClientsClockIsWrong(t *testing.T) {
+	run(t, 3, func(w *world) {
+		w.stepClocks(time.Hour)
+		p := w.newProcess()
+		p.conns[2].inject("acquire", once, delayRequest(20*ms))
+		record := w.own(p, "alice", time.Minute)
+
+		w.nodes[0].Crash(sim.KeepAll)
+		w.wantOwner(record)
 	})
 }
 

@@ -1,0 +1,17 @@
+-- admit.lua: overrides the mutex's admit in acquire.lua.
+--
+-- A late copy of an acquire call can admit an ID whose lock has ended, after other holders have had higher
+-- tokens. That must not bring back its owner and token. So each admission starts without a record, and notes
+-- the lowest token that this node could issue for it. commit.lua refuses a lower one.
+
+local admitHolder = admit
+
+local function admit(holder, mode, ttl)
+  admitHolder(holder, mode, ttl)
+  if holder ~= id then return end -- a reservation for a waiter
+
+  local lastToken = redis.call('HGET', stateKey, 'token') or 0
+  local lowestToken = math.max(lastToken + 1, now() - MAX_PROPOSAL_SKEW)
+  redis.call('HSET', stateKey, 'lowestOwnedToken', integer(lowestToken)) -- acquire.lua sets the key's TTL
+  redis.call('DEL', recordKey)
+end
