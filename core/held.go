@@ -272,7 +272,7 @@ func (h *heldLock) sendReleaseLocked() (wait func(context.Context) error) {
 		return func(context.Context) error { return nil }
 	}
 	h.released = true
-	return h.grant.Release(ReleaseRequest{tokenWasUsed: h.tokenWasUsed, holdUntil: h.holdUntilLocked()})
+	return h.grant.Release(ReleaseRequest{TokenWasUsed: h.tokenWasUsed, holdUntil: h.holdUntilLocked()})
 }
 
 // close ends the lease because the client is closing. It also releases the lock, unless Run is using it or

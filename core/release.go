@@ -13,8 +13,10 @@ import (
 // A ReleaseRequest holds the arguments of [Acquisition.Release]. A [Grant] passes it on unchanged. The
 // zero value abandons an attempt that did not lead to a lease.
 type ReleaseRequest struct {
-	tokenWasUsed bool      // the application has seen the fencing token
-	holdUntil    time.Time // keep others out until then
+	// TokenWasUsed means that the application may have seen the fencing token, so the nodes must keep it.
+	TokenWasUsed bool
+
+	holdUntil time.Time // keep others out until then
 }
 
 // Release removes the acquisition from each node, whether it is holding or queued there. It must be
@@ -84,7 +86,7 @@ func (r *release) start() {
 func (r *release) newCall() call {
 	resource := r.acquisition.resource
 	args := []string{r.acquisition.id, formatMillis(resource.client.opts.TokenRetention), "0"}
-	if r.request.tokenWasUsed {
+	if r.request.TokenWasUsed {
 		args[2] = "1"
 	}
 	if holdUntil := r.request.holdUntil; !holdUntil.IsZero() {

@@ -11,8 +11,9 @@
 // and works on one node or on a majority of several. It has no lease, because no process can know that it is
 // still held. Nothing extends it, and closing the provider does not release it.
 //
-// On several nodes, nothing brings a node up to date that has missed an acquisition or a release. Until the TTL
-// ends, the lock then tolerates one failure less. [Lock.ForceRelease] clears such a node.
+// On several nodes, nothing brings a node up to date that has missed or refused an acquisition, or missed a
+// release. Until the TTL ends, the lock then tolerates one failure less. [Lock.ForceRelease] clears a node
+// that has missed a release.
 //
 // An owner is an identifier, not a secret: anyone who can reach the servers can read it.
 package owned
@@ -214,7 +215,8 @@ func (l *Lock) tryAcquire(ctx context.Context, owner string, ttl time.Duration, 
 		err = l.resource.Wrap(fmt.Errorf("%w: the lock expired or was removed while it was being acquired", core.ErrLost))
 	}
 	if err != nil {
-		acquired.Acquisition.Release(core.ReleaseRequest{})
+		// The commit may have run or may yet run, and then other calls can read the token.
+		acquired.Acquisition.Release(core.ReleaseRequest{TokenWasUsed: true})
 		return Record{}, err
 	}
 

@@ -731,6 +731,20 @@ var mutants = []mutant{
 		test: "tests/virtual/TestDelayedAcquireDoesNotRestoreTheOwnerOfARevokedLock",
 	},
 	{
+		rule: "An owned Acquire that hands the mutex to a waiter leaves no key without a TTL.",
+		file: "owned/lua/admit.lua",
+		from: "if holder ~= id then return end",
+		to:   "",
+		test: "tests/virtual/TestRefusedAcquireHandsAFreeMutexToItsWaiter",
+	},
+	{
+		rule: "A failed Acquire does not erase a token that a retry has seen.",
+		file: "owned/owned.go",
+		from: "core.ReleaseRequest{TokenWasUsed: true}",
+		to:   "core.ReleaseRequest{}",
+		test: "tests/virtual/TestFailedAcquireDoesNotEraseATokenThatARetryHasSeen",
+	},
+	{
 		rule: "A refusal says whether the holder is the same owner.",
 		file: "owned/owned.go",
 		from: "if holder.Owner == owner {",

@@ -154,6 +154,18 @@ func TestOwnedLockAndMutexExcludeEachOther(t *testing.T) {
 	})
 }
 
+// The world fails the test if a script leaves a key without a TTL.
+func TestRefusedAcquireHandsAFreeMutexToItsWaiter(t *testing.T) {
+	run(t, 1, func(w *world) {
+		w.nodes[0].storeForeignHolder(mutex, time.Minute)
+		next := w.wait(w.newProcessWith(rarelyPolls).mutex())
+		w.doAll("DEL", "m") // another library's release notifies no one
+
+		w.wantHeldBy(errorOf(w.newProcess().owned().Acquire(w.ctx, "alice", time.Minute, nil)), owned.Record{}, false)
+		w.release(next.granted(fewRoundTrips))
+	})
+}
+
 func TestOwnedLockReportsAnotherLibrarysLockWithoutATTL(t *testing.T) {
 	runOn1And3(t, func(w *world) {
 		w.allowsPersistentKey = true
@@ -282,6 +294,20 @@ func (w *world) failAfterCommit(releaseDelay time.Duration) {
 	p.inject("release", always, delayRequest(releaseDelay))
 	_, err := p.owned().Acquire(w.withTimeout(100*ms), "alice", time.Minute, []byte(secret))
 	w.wantMessage(err, "deadline exceeded")
+}
+
+func TestFailedAcquireDoesNotEraseATokenThatARetryHasSeen(t *testing.T) {
+	runOn1And3(t, func(w *world) {
+		w.failAfterCommit(200 * ms)
+		lock := w.newProcess().owned()
+		record, err := lock.Get(w.ctx)
+		w.mustSucceed(err)
+		w.wantHeldBy(errorOf(lock.Acquire(w.ctx, "alice", time.Minute, nil)), record, true)
+		w.mustSucceed(lock.Release(w.ctx, "alice"))
+
+		time.Sleep(time.Second) // the failed call's release arrives
+		w.wantTokenOnMajority(mutex, record.Token)
+	})
 }
 
 func TestFailedAcquireDoesNotReleaseALockThatARetryReliesOn(t *testing.T) {
