@@ -49,9 +49,9 @@ type Options struct {
 	RestartGuard time.Duration
 
 	// TokenRetention is how long the nodes remember a lock's last fencing token. Tokens follow the
-	// servers' clocks, so they keep rising unless a clock is set back by more than this. Each name
-	// whose token has been read takes about 200 bytes for that long. It must be at least 2 s, and
-	// should be the same for all clients of a lock. The default is 5 s.
+	// servers' clocks, so they keep rising unless a clock is set back by more than this minus one
+	// second. Each name whose token has been read takes about 200 bytes for that long. It must be at
+	// least 2 s, and should be the same for all clients of a lock. The default is 5 s.
 	TokenRetention time.Duration
 
 	// MinReplicas is how many replicas of a node must acknowledge a grant or an extension before it

@@ -138,6 +138,26 @@ func TestTokensRiseIfAClockIsSetBackWithinTheRetention(t *testing.T) {
 	}
 }
 
+// In the worst case, the nodes have just forgotten the last token, and the client proposes the lowest one that they
+// accept.
+func TestTokensRiseIfAClockIsSetBackAfterTheRetention(t *testing.T) {
+	const setback = retention - time.Second
+	for _, clientLag := range []time.Duration{990 * ms, 1100 * ms} { // the nodes ignore a proposal with the second
+		t.Run(clientLag.String(), func(t *testing.T) {
+			runKinds(t, fencedKinds, func(w *world, k kind) {
+				p := w.newProcess()
+				last := w.nextToken(k.lock(p), 0)
+				time.Sleep(retention + fewRoundTrips)
+				w.wantNoKeys()
+
+				w.stepClocks(-setback)
+				p.machine.Step(-setback - clientLag)
+				w.nextToken(k.lock(p), last)
+			}, 1, 3)
+		})
+	}
+}
+
 func TestUnreadHolderDoesNotEraseAnEarlierToken(t *testing.T) {
 	runAllKinds(t, func(w *world, k kind) {
 		p := w.newProcess()
