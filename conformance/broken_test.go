@@ -82,7 +82,7 @@ var bugs = []struct {
 	{"Faults/DuplicateRequests", usesPrivateKeys, "while it is held"},
 	{"Faults/FlushedScriptCache", assumesScriptsStayCached, "Confirm after SCRIPT FLUSH"},
 	{"Faults/ClosedConnections", flattensErrors, "adapter: "},
-	{"Faults/HungMinority", sharesOneConnectionAcrossNodes(), "no reply within"},
+	{"Faults/HungMinority", sharesOneConnectionAcrossNodes(), "deadline exceeded|timed out waiting"},
 	{"Faults/StallLeavesThePoolAlone", replacesItsClientAfterAnError, "an idle connection was closed"},
 	{"Faults/HungServer", ignoresContext, "had not returned"},
 	{"Faults/SilentSubscription", ignoresContext, "subscribe again"},
