@@ -8,6 +8,7 @@ import (
 	"io"
 	"os"
 	"os/exec"
+	"runtime"
 	"slices"
 	"strconv"
 	"strings"
@@ -84,6 +85,20 @@ func (c *child) signal(t *testing.T, name string) {
 	}
 }
 
+// suspend stops the child. The signal takes effect only when the thread that receives it is scheduled, and
+// until then the other threads keep running. Only on Linux does suspend wait for that.
+func (c *child) suspend(t *testing.T) {
+	t.Helper()
+	c.signal(t, "STOP")
+	if runtime.GOOS != "linux" {
+		return
+	}
+	eventually(t, "the child has stopped", func() bool {
+		status, _ := os.ReadFile(fmt.Sprintf("/proc/%d/status", c.Process.Pid))
+		return strings.Contains(string(status), "(stopped)")
+	})
+}
+
 func (c *child) readLine(t *testing.T) string {
 	t.Helper()
 	line, err := c.output.ReadString('\n')
@@ -135,7 +150,7 @@ func TestSuspendedHolderLearnsOfLossAndReleasesNothing(t *testing.T) {
 	forEachKind(t, func(t *testing.T, s *server, kind lockKind, lock redlatch.Locker) {
 		holder := startChild(t, s, kind, lock.Name())
 		oldToken := holder.awaitToken(t)
-		holder.signal(t, "STOP")
+		holder.suspend(t)
 		lease := mustLock(t, lock)
 		if lease.Token() <= oldToken {
 			t.Errorf("got token %d after %d, want a higher one", lease.Token(), oldToken)
@@ -179,7 +194,7 @@ func TestSuspendedWaiterIsSkippedAndServedLater(t *testing.T) {
 		second := startWaiter(t, lock)
 		awaitWaiters(t, lock, 2)
 
-		first.signal(t, "STOP")
+		first.suspend(t)
 		mustRelease(t, lease)
 		lease = second.mustAcquire(t)
 
