@@ -117,6 +117,13 @@ func (sh *shell) exercise() {
 func TestSentinel(t *testing.T) {
 	sh := newShell(t, 0)
 	sentinel := redistest.StartSentinel(t, nil)
+
+	// The Sentinels would replace a primary that has stalled for one second, and that can lose locks.
+	for _, addr := range sentinel.Addrs() {
+		set := []any{"SENTINEL", "SET", sentinel.Name(), "down-after-milliseconds", waitLimit.Milliseconds()}
+		check(t, newClient(t, addr).Do(t.Context(), set...).Err())
+	}
+
 	sh = sh.withNodes(fmt.Sprintf("redis+sentinel://%s?master_name=%s", sentinel.Addrs()[0], sentinel.Name()))
 	sh.exercise()
 
