@@ -81,6 +81,10 @@ func TestStalledReplicaLeavesConnectionsForTheApplication(t *testing.T) {
 	mustRelease(t, leases[0])
 	breakReplication(t, replica)
 
+	// The first slow reply raises the retransmission timeout. Until then, a brief stall of this process would
+	// retransmit every batch at once, and so double the number of connections.
+	mustFailTemporarily(t, p.Mutex("first"), "NOREPLICAS")
+
 	var refused atomic.Int32
 	ctx, cancel := context.WithCancel(t.Context())
 	var callers sync.WaitGroup
