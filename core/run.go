@@ -24,13 +24,18 @@ type RunRequest struct {
 	Args      []string
 	NodeArgs  []string // if not nil, one more argument for each node, by index
 	Replicate bool     // the script's write is subject to Options.MinReplicas
+
+	// IsConclusive, if not nil, reports whether the results so far are enough for the caller. In them, a node
+	// that has not responded yet has an error. Run does not give up on a slow node while it returns false.
+	IsConclusive func([]Result) bool
 }
 
 // Run runs a script on each of the lock's nodes, outside any acquisition, and returns the results by node
 // index. The script gets the lock's keys.
 //
-// Run returns once all nodes have responded, or shortly after a majority has replied. If no majority does,
-// the error wraps the [NodeError] of each node that failed. [Client.Close] waits for the slower nodes.
+// Run returns once all nodes have responded, or shortly after a majority has replied conclusively. If no
+// majority replies, the error wraps the [NodeError] of each node that failed. [Client.Close] waits for the
+// slower nodes.
 func (r *Resource) Run(ctx context.Context, req RunRequest) ([]Result, error) {
 	if err := r.client.beginCall(ctx); err != nil {
 		return nil, r.Wrap(err)
@@ -51,17 +56,12 @@ func (r *Resource) Run(ctx context.Context, req RunRequest) ([]Result, error) {
 		r.client.backgroundWork.add()
 		n.send(requestLane, c)
 	}
-	received := r.collect(ctx, responses)
+	results := r.collect(ctx, start, responses, req.IsConclusive)
 
-	results := make([]Result, len(r.nodes))
 	var failures []error
-	for i, n := range r.nodes {
-		var ok bool
-		if results[i], ok = received[i]; !ok {
-			results[i].Err = n.wrap(timeoutError(time.Since(start)))
-		}
-		if results[i].Err != nil {
-			failures = append(failures, results[i].Err)
+	for _, result := range results {
+		if result.Err != nil {
+			failures = append(failures, result.Err)
 		}
 	}
 
@@ -80,10 +80,24 @@ type nodeResult struct {
 	Result
 }
 
-// collect returns the results that arrive in time, by node index.
-func (r *Resource) collect(ctx context.Context, responses <-chan nodeResult) map[int]Result {
+// collect returns the results of a script that was sent at start, by node index. A node that does not respond in
+// time has a timeout error.
+func (r *Resource) collect(
+	ctx context.Context, start time.Time, responses <-chan nodeResult, isConclusive func([]Result) bool,
+) []Result {
 	received, replied := map[int]Result{}, 0
 	var graceOver <-chan time.Time
+
+	resultsSoFar := func() []Result {
+		results := make([]Result, len(r.nodes))
+		for i, n := range r.nodes {
+			var ok bool
+			if results[i], ok = received[i]; !ok {
+				results[i].Err = n.wrap(timeoutError(time.Since(start)))
+			}
+		}
+		return results
+	}
 
 	for len(received) < len(r.nodes) {
 		select {
@@ -93,16 +107,18 @@ func (r *Resource) collect(ctx context.Context, responses <-chan nodeResult) map
 				replied++
 			}
 		case <-graceOver:
-			return received
+			return resultsSoFar()
 		case <-ctx.Done():
-			return received
+			return resultsSoFar()
 		}
 
-		if replied >= r.Quorum() { // anew after each result, because the nodes that are left may all be down
+		// The grace is set anew after each result, because the nodes that are left may all be down.
+		graceOver = nil
+		if replied >= r.Quorum() && (isConclusive == nil || isConclusive(resultsSoFar())) {
 			graceOver = r.GraceOver(func(node int) bool { _, ok := received[node]; return ok })
 		}
 	}
-	return received
+	return resultsSoFar()
 }
 
 func (n *node) export(r result) Result {

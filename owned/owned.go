@@ -311,11 +311,20 @@ func (l *Lock) remove(ctx context.Context, id string) error {
 // write runs a script that replies with a positive number or REFUSED. If a majority of the nodes accepts it, write
 // returns their replies. If the refusals rule that out, the error wraps ErrNotLocked.
 func (l *Lock) write(ctx context.Context, req core.RunRequest) (accepted []int64, err error) {
+	req.IsConclusive = func(results []core.Result) bool {
+		_, err := l.countWrites(results)
+		return err == nil || errors.Is(err, ErrNotLocked)
+	}
+
 	results, err := l.resource.Run(ctx, req)
 	if err != nil {
 		return nil, err
 	}
+	return l.countWrites(results)
+}
 
+// countWrites returns the outcome of write for the given results.
+func (l *Lock) countWrites(results []core.Result) (accepted []int64, err error) {
 	var failures []error
 	for _, result := range results {
 		if result.Err != nil {

@@ -34,11 +34,23 @@ type snapshot struct {
 
 func (l *Lock) read(ctx context.Context) (*snapshot, error) {
 	start := time.Now()
-	results, err := l.resource.Run(ctx, core.RunRequest{Script: readScript})
+	showsTheHolder := func(results []core.Result) bool {
+		s, err := l.newSnapshot(start, results)
+		if err == nil {
+			_, err = s.confirmedHolder()
+		}
+		return err == nil
+	}
+
+	results, err := l.resource.Run(ctx, core.RunRequest{Script: readScript, IsConclusive: showsTheHolder})
 	if err != nil {
 		return nil, err
 	}
+	return l.newSnapshot(start, results)
+}
 
+// newSnapshot combines the replies to a read that was sent at start.
+func (l *Lock) newSnapshot(start time.Time, results []core.Result) (*snapshot, error) {
 	s := &snapshot{lock: l, holders: map[string]*holder{}}
 	for node, result := range results {
 		var id, owner, data string

@@ -759,6 +759,13 @@ var mutants = []mutant{
 		test: "tests/virtual/TestOwnedLockIsStoredOnASlowNode",
 	},
 	{
+		rule: "An owned lock waits for a slow node that decides the outcome.",
+		file: "core/run.go",
+		from: "(isConclusive == nil || isConclusive(resultsSoFar()))",
+		to:   "true",
+		test: "tests/virtual/TestOwnedLockWaitsForASlowNodeThatDecidesTheOutcome",
+	},
+	{
 		rule: "An owner is reported only if a majority has its record.",
 		file: "owned/read.go",
 		from: "case h.records >= quorum:",

@@ -558,6 +558,36 @@ func TestOwnedLockIsStoredOnASlowNode(t *testing.T) {
 	})
 }
 
+func TestOwnedLockWaitsForASlowNodeThatDecidesTheOutcome(t *testing.T) {
+	for _, script := range []string{"read", "renew"} {
+		runNamed(t, script, 3, func(w *world) {
+			p := w.newProcess()
+			record := w.own(p, "alice", time.Minute)
+			w.nodes[0].do("DEL", "m") // as if it had missed the acquisition
+
+			p.conns[2].inject(script, always, delayRequest(timeout/2))
+			renewed, err := p.owned().Renew(w.ctx, "alice", time.Minute)
+			w.mustSucceed(err)
+			w.wantRecord(renewed, record)
+			w.wantOwner(record)
+			w.mustSucceed(errorOf(p.owned().Get(w.ctx)))
+		})
+	}
+}
+
+func TestOwnedLockDoesNotWaitForAHungNodeThatDecidesNothing(t *testing.T) {
+	run(t, 3, func(w *world) {
+		w.nodes[0].Pause()
+		p, start := w.newProcess(), time.Now()
+		record := w.own(p, "alice", time.Minute)
+		w.wantHeldBy(errorOf(p.owned().Acquire(w.ctx, "bob", time.Minute, nil)), record, false)
+		w.mustSucceed(errorOf(p.owned().Renew(w.ctx, "alice", time.Minute)))
+		w.mustSucceed(p.owned().Release(w.ctx, "alice"))
+		w.wantError(errorOf(p.owned().Get(w.ctx)), owned.ErrNotLocked)
+		wantBetween(w, "the time for all calls", time.Since(start), 0, timeout/2)
+	})
+}
+
 // The nodes ignore a token that such a client proposes, so the slow node issues a higher one than the lock gets.
 func TestOwnedLockIsStoredOnASlowNodeIfTheClientsClockIsWrong(t *testing.T) {
 	run(t, 3, func(w *world) {
