@@ -126,8 +126,9 @@ func TestCasesFailOnBrokenAdapters(t *testing.T) {
 			defer wg.Done()
 			t.Run(c.name, func(t *testing.T) {
 				output := capture(t, func(report testing.TB) { s.run(t, report, c) })
-				describesBug := regexp.MustCompile(b.want).MatchString(output)
-				if statesRule := strings.Contains(output, c.rule); !describesBug || !statesRule {
+				failure, _, statesRule := strings.Cut(output, c.rule) // the rule itself may match want
+				describesBug := regexp.MustCompile(b.want).MatchString(failure)
+				if !describesBug || !statesRule {
 					t.Errorf("want a failure that matches %q and the rule; got:\n%s", b.want, output)
 				}
 			})

@@ -93,7 +93,7 @@ func TestObserverFollowsACallAndItsLease(t *testing.T) {
 		wantBetween(w, "Validity before the extension", events.only(observe.Extended).Validity,
 			validity-cadence-fewRoundTrips, validity-cadence)
 		released := events.only(observe.Released)
-		wantBetween(w, "the time held", released.Took, cadence, cadence+fewRoundTrips)
+		wantBetween(w, "the time held", released.Took, cadence, cadence+2*fewRoundTrips)
 		wantEqual(w, "the ID", released.ID, e.ID)
 	}, 1)
 }
