@@ -54,15 +54,25 @@ func WaitForReady(l Locker) Locker { return readyWait{wrapper{l}} }
 type readyWait struct{ wrapper }
 
 func (w readyWait) Lock(ctx context.Context) (*Lease, error) {
+	var lastFailure error
 	for attempt := 0; ; attempt++ {
 		lease, err := w.Locker.Lock(ctx)
+
+		// An attempt that ctx has cut short says nothing about the nodes, unless it found the lock held.
+		wasCutShort := ctx.Err() != nil && errors.Is(err, ctx.Err()) && !errors.Is(err, ErrNotAcquired)
+		if wasCutShort && lastFailure != nil {
+			break
+		}
 		if err == nil || ctx.Err() != nil || !isTemporaryOutage(err) {
 			return lease, err
 		}
+
+		lastFailure = err
 		if !backoff.Sleep(ctx, backoff.Delay(0, attempt)) {
-			return nil, fmt.Errorf("%w; stopped waiting for the nodes: %w", err, failure.OfContext(ctx))
+			break
 		}
 	}
+	return nil, fmt.Errorf("%w; stopped waiting for the nodes: %w", lastFailure, failure.OfContext(ctx))
 }
 
 func isTemporaryOutage(err error) bool {

@@ -76,6 +76,32 @@ func TestWaitForReadyWaitsOutOnlyTemporaryFailures(t *testing.T) {
 	}
 }
 
+func TestWaitForReadyReportsTheLastFailureIfItsContextEndsDuringAnAttempt(t *testing.T) {
+	run(t, 1, func(w *world) {
+		p := w.newProcess()
+		recoverNode := p.inject("acquire", always, replyWith(outOfMemory))
+		limited := w.wait(redlatch.Within(redlatch.WaitForReady(p.mutex()), time.Second))
+		recoverNode()
+		p.inject("acquire", always, delayRequest(2*time.Second))
+		_, err := admin.Inspect(w.ctx, p.mutex()) // a reply makes the client forget the node's failure
+		w.mustSucceed(err)
+
+		err = limited.result(time.Second)
+		w.wantError(err, errNode, context.DeadlineExceeded)
+		w.wantMessage(err, "OOM")
+	})
+}
+
+func TestWaitForReadyReportsContentionOnceTheNodesHaveRecovered(t *testing.T) {
+	run(t, 1, func(w *world) {
+		w.lock(w.newProcess().mutex())
+		p := w.newProcess()
+		p.inject("acquire", once, failWith(errRefused))
+		_, err := redlatch.WaitForReady(p.mutex()).Lock(w.withTimeout(time.Second))
+		w.wantError(err, redlatch.ErrNotAcquired, context.DeadlineExceeded)
+	})
+}
+
 func TestWaiterStopsWhenItsRedisClientIsClosed(t *testing.T) {
 	runAllKinds(t, func(w *world, k kind) {
 		w.lock(k.rival(w.newProcess()))
