@@ -25,9 +25,14 @@ type RunRequest struct {
 	NodeArgs  []string // if not nil, one more argument for each node, by index
 	Replicate bool     // the script's write is subject to Options.MinReplicas
 
-	// IsConclusive, if not nil, reports whether the results so far are enough for the caller. In them, a node
-	// that has not responded yet has an error. Run does not give up on a slow node while it returns false.
+	// IsConclusive, if not nil, reports whether the replies of a majority are enough for the caller. In its
+	// argument, a node that has not responded yet has an error. While the function returns false, Run waits for
+	// the remaining nodes until they time out or ctx ends.
 	IsConclusive func([]Result) bool
+}
+
+func (req *RunRequest) isSatisfiedBy(results []Result) bool {
+	return req.IsConclusive == nil || req.IsConclusive(results)
 }
 
 // Run runs a script on each of the lock's nodes, outside any acquisition, and returns the results by node
@@ -56,7 +61,7 @@ func (r *Resource) Run(ctx context.Context, req RunRequest) ([]Result, error) {
 		r.client.backgroundWork.add()
 		n.send(requestLane, c)
 	}
-	results := r.collect(ctx, start, responses, req.IsConclusive)
+	results := r.collect(ctx, start, responses, req.isSatisfiedBy)
 
 	var failures []error
 	for _, result := range results {
@@ -65,11 +70,14 @@ func (r *Resource) Run(ctx context.Context, req RunRequest) ([]Result, error) {
 		}
 	}
 
+	hasMajority := len(r.nodes)-len(failures) >= r.Quorum()
+	hasOutcome := hasMajority && req.isSatisfiedBy(results)
+
 	switch {
-	case len(r.nodes)-len(failures) >= r.Quorum():
-		return results, nil
-	case ctx.Err() != nil:
+	case ctx.Err() != nil && !hasOutcome:
 		return nil, r.Wrap(r.interrupted(ctx, start, nil))
+	case hasMajority:
+		return results, nil
 	default:
 		return nil, r.Wrap(failure.Join(failures...))
 	}
@@ -114,7 +122,7 @@ func (r *Resource) collect(
 
 		// The grace is set anew after each result, because the nodes that are left may all be down.
 		graceOver = nil
-		if replied >= r.Quorum() && (isConclusive == nil || isConclusive(resultsSoFar())) {
+		if replied >= r.Quorum() && isConclusive(resultsSoFar()) {
 			graceOver = r.GraceOver(func(node int) bool { _, ok := received[node]; return ok })
 		}
 	}

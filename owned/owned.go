@@ -151,8 +151,14 @@ func (l *Lock) Acquire(ctx context.Context, owner string, ttl time.Duration, dat
 		}
 
 		// Find out who holds the lock. If the holder has left since, or has not stored its record yet, try again.
-		holder, err := l.readConfirmed(ctx)
+		// If the nodes disagree, another attempt is usually quicker than waiting for a node that may be hung.
+		isLastAttempt := attempt == tuning.SplitVoteRetries
+		s, err := l.read(ctx, func(*snapshot) bool { return !isLastAttempt })
 		if err != nil {
+			return Record{}, err
+		}
+		holder, err := s.confirmedHolder()
+		if err != nil && isLastAttempt {
 			return Record{}, err
 		}
 
@@ -168,7 +174,7 @@ func (l *Lock) Acquire(ctx context.Context, owner string, ttl time.Duration, dat
 				return Record{}, err
 			}
 		}
-		if isFinal || attempt == tuning.SplitVoteRetries {
+		if isFinal || isLastAttempt {
 			return Record{}, l.resource.Wrap(refusal)
 		}
 		backoff.Sleep(ctx, backoff.Delay(time.Since(start), attempt))
@@ -266,7 +272,7 @@ func (l *Lock) Release(ctx context.Context, owner string) error {
 // The error wraps [ErrNotLocked] if there is nothing to remove. If the lock is held as an ordinary mutex, whose
 // holder would go on working, the error wraps a [*HeldError]; use package admin for that.
 func (l *Lock) ForceRelease(ctx context.Context) (Record, error) {
-	s, err := l.read(ctx)
+	s, err := l.read(ctx, func(s *snapshot) bool { return s.possibleOwner() != "" })
 	if err != nil {
 		return Record{}, err
 	}
@@ -295,7 +301,12 @@ func (l *Lock) ForceRelease(ctx context.Context) (Record, error) {
 // Get returns the record of the lock's holder. The error wraps [ErrNotLocked] if the lock is free, and a
 // [core.NodeError] if that depends on a node that failed.
 func (l *Lock) Get(ctx context.Context) (Record, error) {
-	holder, err := l.readConfirmed(ctx)
+	s, err := l.read(ctx, func(*snapshot) bool { return false })
+	if err != nil {
+		return Record{}, err
+	}
+
+	holder, err := s.confirmedHolder()
 	if err == nil && holder.id == "" {
 		err = l.resource.Wrap(ErrNotLocked)
 	}

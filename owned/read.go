@@ -32,17 +32,20 @@ type snapshot struct {
 	failures []error            // one for each node that did not reply
 }
 
-func (l *Lock) read(ctx context.Context) (*snapshot, error) {
+// read returns a snapshot of the lock. If the replies of a majority neither show who holds it nor satisfy isEnough,
+// read waits for the slower nodes.
+func (l *Lock) read(ctx context.Context, isEnough func(*snapshot) bool) (*snapshot, error) {
 	start := time.Now()
-	showsTheHolder := func(results []core.Result) bool {
+	isConclusive := func(results []core.Result) bool {
 		s, err := l.newSnapshot(start, results)
-		if err == nil {
-			_, err = s.confirmedHolder()
+		if err != nil {
+			return true // an unexpected reply fails the call, whatever the other nodes say
 		}
-		return err == nil
+		_, err = s.confirmedHolder()
+		return err == nil || isEnough(s)
 	}
 
-	results, err := l.resource.Run(ctx, core.RunRequest{Script: readScript, IsConclusive: showsTheHolder})
+	results, err := l.resource.Run(ctx, core.RunRequest{Script: readScript, IsConclusive: isConclusive})
 	if err != nil {
 		return nil, err
 	}
@@ -113,6 +116,12 @@ func (s *snapshot) possibleHolder() (possible holder, err error) {
 	return possible, nil
 }
 
+// possibleOwner returns the owner of the possible holder, or "" if there is none.
+func (s *snapshot) possibleOwner() string {
+	h, _ := s.possibleHolder()
+	return h.Owner
+}
+
 // confirmedHolder returns the holder that a majority of the nodes has reported, or the zero holder if the lock is
 // free. The owner, data and token are set only if a majority also has the record, because callers act on them.
 func (s *snapshot) confirmedHolder() (holder, error) {
@@ -143,18 +152,9 @@ func (h holder) isSettled() bool {
 	return h.id != "" && (h.Owner != "" || isOrdinaryMutex)
 }
 
-// readConfirmed returns the lock's confirmed holder, or the zero holder if it is free.
-func (l *Lock) readConfirmed(ctx context.Context) (holder, error) {
-	s, err := l.read(ctx)
-	if err != nil {
-		return holder{}, err
-	}
-	return s.confirmedHolder()
-}
-
 // readOwnedBy returns the lock's possible holder if it belongs to owner, and otherwise an error.
 func (l *Lock) readOwnedBy(ctx context.Context, owner string) (holder, error) {
-	s, err := l.read(ctx)
+	s, err := l.read(ctx, func(s *snapshot) bool { return s.possibleOwner() == owner })
 	if err != nil {
 		return holder{}, err
 	}

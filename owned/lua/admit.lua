@@ -1,4 +1,4 @@
--- admit.lua: overrides the mutex's admit in the scripts that acquire an owned lock and undo that.
+-- admit.lua: overrides the mutex's admit when acquire.lua runs for an owned lock.
 --
 -- A late copy of an acquire call can admit an ID whose lock has ended, after other holders have had higher
 -- tokens. That must not bring back its owner and token. So each admission starts without a record, and notes

@@ -761,7 +761,7 @@ var mutants = []mutant{
 	{
 		rule: "An owned lock waits for a slow node that decides the outcome.",
 		file: "core/run.go",
-		from: "(isConclusive == nil || isConclusive(resultsSoFar()))",
+		from: "isConclusive(resultsSoFar())",
 		to:   "true",
 		test: "tests/virtual/TestOwnedLockWaitsForASlowNodeThatDecidesTheOutcome",
 	},

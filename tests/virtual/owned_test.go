@@ -1,6 +1,7 @@
 package virtual_test
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"strings"
@@ -585,6 +586,56 @@ func TestOwnedLockDoesNotWaitForAHungNodeThatDecidesNothing(t *testing.T) {
 		w.mustSucceed(p.owned().Release(w.ctx, "alice"))
 		w.wantError(errorOf(p.owned().Get(w.ctx)), owned.ErrNotLocked)
 		wantBetween(w, "the time for all calls", time.Since(start), 0, timeout/2)
+	})
+}
+
+// ownOnOneHealthyNode leaves a lock that is missing on node 0 and stored on node 1, while node 2 hangs.
+func (w *world) ownOnOneHealthyNode(p *process, owner string) {
+	w.Helper()
+	w.own(p, owner, time.Minute)
+	w.nodes[0].do("DEL", "m")
+	w.nodes[2].Pause()
+}
+
+func TestOwnedLockIsReleasedWithoutTheHungNodeThatCouldConfirmIt(t *testing.T) {
+	for name, release := range map[string]func(context.Context, *owned.Lock) error{
+		"Release":      func(ctx context.Context, l *owned.Lock) error { return l.Release(ctx, "alice") },
+		"ForceRelease": func(ctx context.Context, l *owned.Lock) error { return errorOf(l.ForceRelease(ctx)) },
+	} {
+		runNamed(t, name, 3, func(w *world) {
+			p := w.newProcess()
+			w.ownOnOneHealthyNode(p, "alice")
+			w.mustSucceed(release(w.withTimeout(timeout/2), p.owned()))
+			w.wantNotLocked()
+		})
+	}
+}
+
+func TestGetReportsThatItsContextEndedWhileItWaitedForANode(t *testing.T) {
+	run(t, 3, func(w *world) {
+		p := w.newProcess()
+		w.ownOnOneHealthyNode(p, "alice")
+		err := errorOf(p.owned().Get(w.withTimeout(timeout / 2)))
+		w.wantError(err, context.DeadlineExceeded, errNode, redlatch.ErrTimeout)
+	})
+}
+
+func TestAcquireRetriesInsteadOfWaitingForAHungNode(t *testing.T) {
+	run(t, 3, func(w *world) {
+		w.nodes[2].Pause()
+		winner, loser := w.newProcess(), w.newProcess()
+		winner.conns[1].inject("commit", once, delayRequest(150*ms))
+		acquired := w.inBackground(func() error {
+			return errorOf(winner.owned().Acquire(w.ctx, "alice", time.Minute, nil))
+		})
+		for !w.nodes[0].exists(recordKey) {
+			time.Sleep(ms)
+		}
+
+		// The loser's first read finds the record on only one of the two healthy nodes.
+		err := errorOf(loser.owned().Acquire(w.withTimeout(timeout/2), "bob", time.Minute, nil))
+		w.wantMessage(err, `held by "alice"`)
+		w.wantNoError(acquired.result(timeout))
 	})
 }
 
