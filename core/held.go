@@ -299,5 +299,11 @@ func (h *heldLock) close() error {
 	if inUse || leftToExpire {
 		return nil
 	}
-	return lease.Release(context.Background())
+
+	// The holder may call Release first, and then this call gets the same result. If the holder has stopped waiting,
+	// that is no failure: Close still waits for the release, and the observer gets its outcome.
+	if err := lease.Release(context.Background()); !errors.Is(err, errReleaseContinues) {
+		return err
+	}
+	return nil
 }

@@ -191,6 +191,9 @@ func (l *lockLease) endRun() {
 	l.runs--
 }
 
+// errReleaseContinues means that the context of Release ended before the outcome was known.
+var errReleaseContinues = errors.New("the release continues in the background")
+
 func (l *lockLease) release(ctx context.Context) error {
 	h, client := l.held, l.held.resource.client
 
@@ -220,7 +223,7 @@ func (l *lockLease) release(ctx context.Context) error {
 	if loss != nil {
 		return loss
 	}
-	return h.resource.Wrap(fmt.Errorf("the release continues in the background: %w", err))
+	return h.resource.Wrap(fmt.Errorf("%w: %w", errReleaseContinues, err))
 }
 
 // releaseCompleted reports the outcome of a release to the observer, and returns the error for the user.

@@ -2,6 +2,8 @@ package virtual_test
 
 import (
 	"context"
+	"strconv"
+	"sync"
 	"testing"
 	"time"
 
@@ -189,5 +191,26 @@ func TestCloseAbandonsNothingAfterARetransmittedAcquire(t *testing.T) {
 
 		w.mustSucceed(p.Close())
 		wantEqual(w, "abandoned releases", len(events.of(observe.Abandoned)), 0)
+	})
+}
+
+// Close ends the leases, which wakes their holders. If a holder calls Release first, with a context that has just
+// been canceled, that call returns the context's error. Scheduling decides who is first, so the test uses many leases.
+func TestCloseDoesNotReturnTheContextErrorOfAHoldersRelease(t *testing.T) {
+	run(t, 1, func(w *world) {
+		p := w.newProcess()
+		var holders sync.WaitGroup
+		for i := range 500 {
+			lease := w.lock(p.Mutex(strconv.Itoa(i)))
+			ctx := lease.Context()
+			holders.Go(func() {
+				<-ctx.Done()
+				_ = lease.Release(ctx)
+			})
+		}
+
+		w.wantNoError(p.Close())
+		holders.Wait()
+		w.wantFree(w.newProcess().Mutex("0"))
 	})
 }
