@@ -155,7 +155,7 @@ func TestOwnedLockAndMutexExcludeEachOther(t *testing.T) {
 	})
 }
 
-// The world fails the test if a script leaves a key without a TTL.
+// Besides the hand-over, this checks that no key is left without a TTL, as the harness does after every call.
 func TestRefusedAcquireHandsAFreeMutexToItsWaiter(t *testing.T) {
 	run(t, 1, func(w *world) {
 		w.nodes[0].storeForeignHolder(mutex, time.Minute)
@@ -639,7 +639,8 @@ func TestAcquireRetriesInsteadOfWaitingForAHungNode(t *testing.T) {
 	})
 }
 
-// The nodes ignore a token that such a client proposes, so the slow node issues a higher one than the lock gets.
+// If the client's clock is wrong, each node takes the token from its own clock. The slow node's token is then higher
+// than the one that the client commits, and that node must still accept the commit.
 func TestOwnedLockIsStoredOnASlowNodeIfTheClientsClockIsWrong(t *testing.T) {
 	run(t, 3, func(w *world) {
 		w.stepClocks(time.Hour)

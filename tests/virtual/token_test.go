@@ -138,11 +138,11 @@ func TestTokensRiseIfAClockIsSetBackWithinTheRetention(t *testing.T) {
 	}
 }
 
-// In the worst case, the nodes have just forgotten the last token, and the client proposes the lowest one that they
-// accept.
+// The stored token has just expired when the clocks are set back. The client's clock also lags behind the nodes', so
+// it proposes a low token. The nodes accept that proposal only if the lag is under a second.
 func TestTokensRiseIfAClockIsSetBackAfterTheRetention(t *testing.T) {
 	const setback = retention - time.Second
-	for _, clientLag := range []time.Duration{990 * ms, 1100 * ms} { // the nodes ignore a proposal with the second
+	for _, clientLag := range []time.Duration{990 * ms, 1100 * ms} {
 		t.Run(clientLag.String(), func(t *testing.T) {
 			runKinds(t, fencedKinds, func(w *world, k kind) {
 				p := w.newProcess()
