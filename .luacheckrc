@@ -3,18 +3,27 @@ std = 'lua51'
 read_globals = { 'redis', 'KEYS', 'ARGV' }
 max_line_length = 120
 
--- A script is several files joined together (see core/script.go), so the top-level locals of one file are
+-- A script is several files joined together (see core/engine/script.go), so the top-level locals of one file are
 -- visible in the next. luacheck sees each file alone, and has to be told about them.
 local shared = {
-  -- core/lua/prelude.lua
-  'holdersKey', 'stateKey', 'queueKey', 'waitersKey', 'id', 'onGrant', 'now', 'nowMillis', 'integer', 'keepKey',
-  'REFUSED', 'OK', 'QUEUED', 'REVOKED', 'RESERVED_FOR', 'REVOKED_FROM', 'RELEASED_BY', 'MAX_PROPOSAL_SKEW',
+  -- core/engine/lua/prelude.lua
+  'holdersKey', 'stateKey', 'queueKey', 'waitersKey', 'tombstonesKey', 'id', 'onGrant',
+  'now', 'nowMillis', 'integer', 'keepKey',
+  'REFUSED', 'OK', 'QUEUED', 'REVOKED', 'UNFINISHED',
+  'RESERVED_FOR', 'REVOKED_FROM', 'RELEASED_BY', 'MAX_PROPOSAL_SKEW',
+  'requirePrimary',
+  -- core/engine/lua/held.lua
+  'keepState',
   -- the rules of each kind of lock
   'holds', 'timeLeft', 'hasRoomFor', 'admit', 'replace', 'evict', 'nextExpiry', 'listHolders',
-  -- core/lua/holderset.lua
-  'expiredHolders',
-  -- core/lua/queue.lua
-  'openQueue',
+  -- core/engine/lua/holderset.lua
+  'MAX_MEMBERS_PRUNED', 'expiredMembers',
+  -- core/engine/lua/queue.lua
+  'openQueue', 'isReservation',
+  -- core/engine/lua/tombstone.lua
+  'addTombstone',
+  -- semaphore/lua/semaphore.lua
+  'permitsInUse',
   -- owned/lua/record.lua
   'recordKey', 'keepRecord',
 }
@@ -26,4 +35,4 @@ for _, name in ipairs(shared) do
 end
 
 -- The semaphore wraps some of the rules in holderset.lua.
-files['semaphore/lua/semaphore.lua'] = { globals = { 'admit', 'replace', 'evict', 'listHolders', 'onGrant' } }
+files['semaphore/lua/semaphore.lua'] = { globals = { 'admit', 'replace', 'evict', 'nextExpiry', 'listHolders', 'onGrant' } }

@@ -4,35 +4,89 @@ import (
 	"context"
 
 	"github.com/redlatch/redlatch/core"
+	"github.com/redlatch/redlatch/owned"
 	"github.com/redlatch/redlatch/redlock"
 	"github.com/redlatch/redlatch/semaphore"
 )
 
-type (
-	// A Mutex is a lock with one holder at a time. See [redlock.Mutex].
-	Mutex = redlock.Mutex
-	// An RWMutex is a lock for one writer or many readers. See [redlock.RWMutex].
-	RWMutex = redlock.RWMutex
-	// A Semaphore is a lock with a limited number of permits. See [semaphore.Semaphore].
-	Semaphore = semaphore.Semaphore
+// A Mutex is a lock with one holder at a time. Create it with [Provider.Mutex], and pass it to [Do] or call its
+// methods:
+//
+//   - [redlock.Mutex.Lock] waits for the lock, in the order of arrival, and returns a [Lease].
+//   - [redlock.Mutex.TryLock] does not wait. If the lock is taken, its error wraps [ErrNotAcquired].
+//   - [redlock.Mutex.With] returns a copy with other [LockOptions].
+type Mutex = redlock.Mutex
 
-	// A Locker is any of these locks, or a wrapper around one. See [core.Locker].
-	Locker = core.Locker
-	// A Lease is the right to hold a lock. See [core.Lease].
-	Lease = core.Lease
-	// A LeaseConfig describes the lease of a custom Locker. See [core.LeaseConfig].
-	LeaseConfig = core.LeaseConfig
+// An RWMutex is a lock for one writer or many readers. Create it with [Provider.RWMutex].
+//
+//   - [redlock.RWMutex.Lock] and [redlock.RWMutex.TryLock] acquire it for writing, as does passing it to [Do].
+//   - [redlock.RWMutex.RLock] and [redlock.RWMutex.TryRLock] acquire it for reading, as does passing
+//     [redlock.RWMutex.RLocker] to Do.
+//   - [redlock.RWMutex.With] returns a copy with other [LockOptions].
+type RWMutex = redlock.RWMutex
 
-	// Options configures all the locks of a provider. See [core.Options].
-	Options = core.Options
-	// LockOptions configures a single lock. See [core.LockOptions].
-	LockOptions = core.LockOptions
+// A Semaphore is a lock with a limited number of permits. Create it with [Provider.Semaphore].
+//
+//   - [semaphore.Semaphore.Acquire] and [semaphore.Semaphore.TryAcquire] take one permit, as does passing
+//     [semaphore.Semaphore.Locker] to [Do].
+//   - [semaphore.Semaphore.AcquireN], [semaphore.Semaphore.TryAcquireN] and [semaphore.Semaphore.LockerN] take
+//     several at once.
+//   - [semaphore.Semaphore.Available] counts the free permits.
+//   - [semaphore.Semaphore.With] returns a copy with other [LockOptions].
+type Semaphore = semaphore.Semaphore
 
-	// A Scripter is one Redis deployment, as returned by an adapter. See [core.Scripter].
-	Scripter = core.Scripter
-	// A NodeError is the failure of one node. See [core.NodeError].
-	NodeError = core.NodeError
-)
+// An OwnedLock is a lock that one process can acquire and another can release. It belongs to an owner of the
+// caller's choice, has no [Lease], and lasts for a TTL. Create it with [Provider.OwnedLock].
+//
+//   - [owned.Lock.Acquire] waits for the lock, and [owned.Lock.TryAcquire] does not.
+//   - [owned.Lock.Renew] sets a new TTL, and [owned.Lock.Release] frees the lock. Both need the same owner.
+//   - [owned.Lock.Get] returns the holder's [owned.Record], and [owned.Lock.ForceRelease] frees the lock whoever
+//     owns it.
+type OwnedLock = owned.Lock
+
+// A Locker is what [Do] acquires: a [Mutex], either side of an [RWMutex], permits of a [Semaphore], or a wrapper
+// around one of these, such as [Within]. See [core.Locker] for its methods:
+//
+//	Name() string
+//	Lock(ctx context.Context) (*Lease, error)
+//	TryLock(ctx context.Context) (*Lease, error)
+type Locker = core.Locker
+
+// A Lease is the right to hold a lock. Unless the lock has a fixed TTL, a lease that is never released is held for
+// as long as the process runs. Its main methods are:
+//
+//   - [core.Lease.Run] calls a function and then releases the lock. [core.Lease.Release] only releases it.
+//   - [core.Lease.Context] ends before anyone else can acquire the lock. [core.Lease.Bind] combines that with a
+//     context of yours.
+//   - [core.Lease.Token] returns the fencing token, which is higher than that of every earlier holder.
+//   - [core.Lease.Extend] sets a new TTL, if the lock has a fixed one.
+//   - [core.Lease.Confirm] asks the nodes whether they still have the lock.
+//   - [core.Lease.Slot] tells the holders of a semaphore apart.
+type Lease = core.Lease
+
+// Options configures all the locks of a provider. Nil and zero fields select the defaults. These are the fields
+// that most programs set; [core.Options] describes all of them.
+//
+//   - Expiry is how long others wait after a holder has crashed. The default is 30 s.
+//   - Timeout is how long a node has to reply. The default is 3 s.
+//   - KeyPrefix is prepended to each lock's name to form its Redis key.
+//   - Observer receives events for logs, metrics and traces.
+//   - RestartGuard and MinReplicas keep a restart or a failover from granting a lock twice, each at a cost.
+type Options = core.Options
+
+// LockOptions configures a single lock, through the lock's With method. See [core.LockOptions] for details.
+//
+//   - TTL gives the lock a fixed lifetime, instead of extending it until it is released.
+//   - Expiry, ExtensionCadence and MinValidity override those of the provider's [Options].
+type LockOptions = core.LockOptions
+
+// A Scripter is one Redis deployment, as returned by an adapter such as goredis.New. To write an adapter for
+// another client, see [core.Scripter].
+type Scripter = core.Scripter
+
+// A NodeError is the failure of one node, as opposed to contention. Find it with [errors.As]. Its fields Node, Addr
+// and Err say which node failed and how, and [core.NodeError.Temporary] says whether waiting can help.
+type NodeError = core.NodeError
 
 // Test for these errors with [errors.Is]. Package core describes them in full.
 var (
@@ -54,11 +108,3 @@ func FromContext(ctx context.Context) (*Lease, bool) { return core.FromContext(c
 
 // WithoutLeases returns a child of ctx that carries no leases. See [core.WithoutLeases].
 func WithoutLeases(ctx context.Context) context.Context { return core.WithoutLeases(ctx) }
-
-// Deadlock returns an error if l would have to wait for a lease that ctx carries. See [core.Deadlock].
-func Deadlock(ctx context.Context, l Locker) error { return core.Deadlock(ctx, l) }
-
-// NewLease returns a lease for a custom Locker, and a function that ends it. See [core.NewLease].
-func NewLease(ctx context.Context, config LeaseConfig) (*Lease, context.CancelCauseFunc) {
-	return core.NewLease(ctx, config)
-}

@@ -21,7 +21,8 @@ import (
 //   - Anything else, including nil, is what fn returned.
 //
 // A release that fails is retried in the background and reported to the observer, but is not an error of Do.
-// If ctx has ended, Do does not wait for the release; closing the provider does.
+// If ctx has ended, as it does on SIGTERM, Do still waits for the release for as long as healthy nodes need. Closing
+// the provider waits for slower ones.
 func Do(ctx context.Context, l Locker, fn func(ctx context.Context) error) error {
 	lease, err := l.Lock(ctx)
 	if err != nil {

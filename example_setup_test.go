@@ -1,25 +1,28 @@
+//go:build go1.25
+
 package redlatch_test
 
 import (
-	"context"
 	"database/sql"
 	"net/http"
 
 	"github.com/redlatch/redlatch"
+	"github.com/redlatch/redlatch/internal/testkit/fake"
 )
 
-// The examples use these placeholders, because this module has no Redis client. They are in a file of their own,
-// so that pkg.go.dev does not offer to run the examples that use them.
+// This module has no Redis client, so here the examples run on fake nodes. A test in examples/guide replaces this
+// file, and runs them on real servers.
 var (
-	goredis interface {
-		New(client any) redlatch.Scripter
-	} // stands for package adapters/goredis
+	client, client1, client2, client3 = fake.NewMutexNode(), fake.NewMutexNode(), fake.NewMutexNode(), fake.NewMutexNode()
 
-	client, client1, client2, client3 any // as returned by redis.NewClient
+	goredis  fakeAdapter
+	locks, _ = redlatch.New(nil, goredis.New(client))
 
-	locks  *redlatch.Provider
 	db     *sql.DB
-	server *http.Server
-
-	writeReport func(context.Context) error
+	server http.Server
 )
+
+// A fakeAdapter stands for package adapters/goredis.
+type fakeAdapter struct{}
+
+func (fakeAdapter) New(node *fake.Node) redlatch.Scripter { return node }

@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/redlatch/redlatch"
-	"github.com/redlatch/redlatch/internal/fake"
-	"github.com/redlatch/redlatch/internal/want"
+	"github.com/redlatch/redlatch/internal/testkit/fake"
+	"github.com/redlatch/redlatch/internal/testkit/want"
 )
 
 // lockAll adapts LockAll for fake.Go.
@@ -25,21 +25,10 @@ func isFree(t *testing.T, l redlatch.Locker) bool {
 	return err == nil && lease.Release(t.Context()) == nil
 }
 
-// A funcLocker is a custom Locker that calls a function before it grants the lock.
-type funcLocker struct {
-	name   string
-	onLock func()
-}
+// An opaqueLocker is a wrapper without an Unwrap method.
+type opaqueLocker struct{ redlatch.Locker }
 
-func (f funcLocker) Name() string { return f.name }
-
-func (f funcLocker) TryLock(context.Context) (*redlatch.Lease, error) { panic("TryLock was called") }
-
-func (f funcLocker) Lock(ctx context.Context) (*redlatch.Lease, error) {
-	f.onLock()
-	lease, _ := redlatch.NewLease(ctx, redlatch.LeaseConfig{Lock: f})
-	return lease, nil
-}
+func (opaqueLocker) TryLock(context.Context) (*redlatch.Lease, error) { panic("TryLock was called") }
 
 func TestLockAllTakesFreeLocksInOneRoundTrip(t *testing.T) {
 	fake.Run(t, func(t *testing.T) {
@@ -144,12 +133,20 @@ func TestLockAllReleasesEverythingAfterAPanic(t *testing.T) {
 	})
 }
 
-func TestLockAllTakesCustomLocksOneByOne(t *testing.T) {
-	var order []string
-	named := func(name string) redlatch.Locker { return funcLocker{name, func() { order = append(order, name) }} }
-	_, err := redlatch.LockAll(t.Context(), named("b"), named("c"), named("a"))
-	want.NoError(t, err)
-	want.Equal(t, "order", order, []string{"a", "b", "c"})
+func TestLockAllTakesOpaqueWrappersOneByOne(t *testing.T) {
+	fake.Run(t, func(t *testing.T) {
+		node := fake.NewNode()
+		locks := newProvider(t, node)
+		named := func(name string) redlatch.Locker { return opaqueLocker{locks.Mutex(name)} }
+		_, err := redlatch.LockAll(t.Context(), named("b"), named("c"), named("a"))
+		want.NoError(t, err)
+
+		var order []string
+		for _, call := range node.Calls("acquire") {
+			order = append(order, call.Keys[0])
+		}
+		want.Equal(t, "order", order, []string{"a", "b", "c"})
+	})
 }
 
 func TestLockAllDoesNotTryALockWithAMinimumHoldEarly(t *testing.T) {
@@ -180,17 +177,16 @@ func TestLockAllDetectsDeadlockBeforeAcquiring(t *testing.T) {
 
 func TestLockAllRejectsAmbiguousLists(t *testing.T) {
 	locks, others := newProvider(t, fake.NewNode()), newProvider(t, fake.NewNode())
-	s, err := locks.Semaphore("s", 2)
-	want.NoError(t, err)
+	s := locks.Semaphore("s", 2)
 
 	for message, lockers := range map[string][]redlatch.Locker{
 		"no locks were given":         nil,
-		"lock 1 is nil":               {locks.Mutex("m"), redlatch.Within((*redlatch.Mutex)(nil), 0)},
+		"nil (lock 1 of LockAll)":     {locks.Mutex("m"), redlatch.Within((*redlatch.Mutex)(nil), 0)},
 		"one has a hold time":         {locks.Mutex("m"), redlatch.HoldAtLeast(locks.Mutex("m"), time.Hour)},
 		"use LockerN":                 {s.Locker(), s.Locker()},
 		"reading and writing at once": {locks.RWMutex("m"), locks.RWMutex("m").RLocker()},
 		`"m", but are not known`:      {locks.Mutex("m"), others.Mutex("m")},
-		`"custom", but are not known`: {funcLocker{name: "custom"}, funcLocker{name: "custom"}},
+		`"o", but are not known`:      {opaqueLocker{locks.Mutex("o")}, opaqueLocker{locks.Mutex("o")}},
 	} {
 		_, err := redlatch.LockAll(t.Context(), lockers...)
 		want.ErrorIs(t, err, redlatch.ErrInvalid)

@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/redlatch/redlatch"
-	"github.com/redlatch/redlatch/internal/fake"
-	"github.com/redlatch/redlatch/internal/want"
+	"github.com/redlatch/redlatch/internal/testkit/fake"
+	"github.com/redlatch/redlatch/internal/testkit/want"
 )
 
 const ms = time.Millisecond
@@ -38,7 +38,7 @@ func TestPingAcquiresAndReleasesAReadLock(t *testing.T) {
 		locks := newProvider(t, node)
 		want.NoError(t, locks.Ping(t.Context()))
 		want.Equal(t, "mode", node.Last("acquire").Arg(2), "read")
-		want.Equal(t, "released key", node.Last("release").Keys[0], "{redlatch:ping}:rw")
+		want.Equal(t, "released key", node.Last("release").Keys[0], "redlatch-ping{redlatch-ping}:redlatch:rw")
 
 		node.On("acquire", fake.Loading)
 		want.ErrorContains(t, locks.Ping(t.Context()), "LOADING")

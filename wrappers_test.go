@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/redlatch/redlatch"
-	"github.com/redlatch/redlatch/internal/fake"
-	"github.com/redlatch/redlatch/internal/want"
+	"github.com/redlatch/redlatch/internal/testkit/fake"
+	"github.com/redlatch/redlatch/internal/testkit/want"
 )
 
 func TestWithinLimitsOnlyTheWait(t *testing.T) {

@@ -3,7 +3,6 @@ package core_test
 import (
 	"context"
 	"errors"
-	"fmt"
 	"log"
 	"time"
 
@@ -56,12 +55,9 @@ func ExampleLease_Token() {
 
 // A lock with a fixed TTL is extended only on request, so a holder that stops making progress loses it.
 func ExampleLease_Extend() {
-	mutex, err := locks.Mutex("reports").With(core.LockOptions{TTL: time.Minute})
-	if err != nil {
-		log.Fatal(err)
-	}
+	mutex := locks.Mutex("reports").With(core.LockOptions{TTL: time.Minute})
 
-	err = redlatch.Do(context.Background(), mutex, func(ctx context.Context) error {
+	err := redlatch.Do(context.Background(), mutex, func(ctx context.Context) error {
 		lease, _ := core.FromContext(ctx)
 		for range 12 {
 			if err := writeReport(ctx); err != nil {
@@ -119,22 +115,4 @@ func ExampleLease_ReleaseRequested() {
 	if err != nil {
 		log.Print(err)
 	}
-}
-
-// A test can hand a lease to the code that it tests, and lose it at any time.
-func ExampleNewLease() {
-	ctx := context.Background()
-	lease, end := core.NewLease(ctx, core.LeaseConfig{Token: 7})
-
-	err := lease.Run(ctx, func(ctx context.Context) error {
-		fmt.Println("working with token", lease.Token())
-		end(core.ErrLost)
-		fmt.Println("context:", ctx.Err())
-		return nil
-	})
-	fmt.Println("result:", err)
-	// Output:
-	// working with token 7
-	// context: context canceled
-	// result: lease lost
 }

@@ -8,22 +8,70 @@ import (
 	"fmt"
 	"io"
 	"runtime"
+	"slices"
 	"sync"
 	"testing"
 	"time"
 
 	"github.com/redlatch/redlatch/core"
-	"github.com/redlatch/redlatch/internal/fake"
-	"github.com/redlatch/redlatch/internal/want"
+	"github.com/redlatch/redlatch/internal/testkit/fake"
+	"github.com/redlatch/redlatch/internal/testkit/want"
 )
 
-// These tests use custom leases, which share everything in lease.go with those of real locks.
+const ms = time.Millisecond
 
 var errWork = errors.New("the work failed")
 
+type userKey struct{}
+
+// A stubBackend stands for no lock. It has only the methods that these tests reach.
+type stubBackend struct {
+	core.LeaseBackend
+	lease *core.Lease
+	end   func(cause error)
+
+	release          func() error // may be nil
+	isPastDeadline   bool         // the deadline has passed, but the lease has not been told
+	requestListeners []func()
+}
+
+func newStub(ctx context.Context) *stubBackend {
+	b := &stubBackend{}
+	b.lease, b.end = core.NewLease(ctx, b)
+	return b
+}
+
+// newLease returns the lease of a new stubBackend.
+func newLease(ctx context.Context) (*core.Lease, func(cause error)) {
+	b := newStub(ctx)
+	return b.lease, b.end
+}
+
+func (b *stubBackend) ValidUntil() time.Time {
+	if b.isPastDeadline {
+		b.end(core.ErrLost)
+	}
+	return time.Time{}
+}
+
+func (b *stubBackend) Release(context.Context) error {
+	b.end(core.ErrReleased)
+	if b.release == nil {
+		return nil
+	}
+	return b.release()
+}
+
+func (b *stubBackend) OnReleaseRequest(f func()) { b.requestListeners = append(b.requestListeners, f) }
+func (b *stubBackend) BeginRun()                 {}
+func (b *stubBackend) EndRun()                   {}
+
+// cause returns why a lease has ended, or nil.
+func cause(lease *core.Lease) error { return context.Cause(lease.Context()) }
+
 func TestLeaseContextHasTheValuesButNotTheLifetimeOfItsParent(t *testing.T) {
 	parent, cancel := context.WithTimeout(context.WithValue(t.Context(), userKey{}, "alice"), time.Hour)
-	lease, _ := core.NewLease(parent, core.LeaseConfig{})
+	lease, _ := newLease(parent)
 	cancel()
 
 	ctx := lease.Context()
@@ -42,7 +90,7 @@ func TestLeaseContextHasTheValuesButNotTheLifetimeOfItsParent(t *testing.T) {
 
 func TestFirstCauseEndsEverythingThatDependsOnALease(t *testing.T) {
 	fake.Run(t, func(t *testing.T) {
-		lease, end := core.NewLease(t.Context(), core.LeaseConfig{})
+		lease, end := newLease(t.Context())
 		bound, lost := lease.Bind(t.Context()), lease.Lost()
 		end(core.ErrLost)
 		end(errWork)
@@ -52,12 +100,11 @@ func TestFirstCauseEndsEverythingThatDependsOnALease(t *testing.T) {
 		}
 		want.Equal(t, "Lost is closed", fake.IsClosed(lost), true)
 		want.ErrorIs(t, lease.Confirm(t.Context()), core.ErrLost)
-		want.ErrorIs(t, lease.Release(t.Context()), core.ErrLost)
 	})
 }
 
 func TestLeaseForgetsBoundContextsThatHaveEnded(t *testing.T) {
-	lease, _ := core.NewLease(t.Context(), core.LeaseConfig{})
+	lease, _ := newLease(t.Context())
 	value, collected := new([64]byte), make(chan struct{})
 	runtime.AddCleanup(value, func(struct{}) { close(collected) }, struct{}{})
 
@@ -80,14 +127,13 @@ func TestLeaseForgetsBoundContextsThatHaveEnded(t *testing.T) {
 
 func TestConcurrentReleasesShareOneResult(t *testing.T) {
 	fake.Run(t, func(t *testing.T) {
-		var lease *core.Lease
-		releases := 0
-		lease, _ = core.NewLease(t.Context(), core.LeaseConfig{Release: func(context.Context) error {
-			want.ErrorIs(t, cause(lease), core.ErrReleased)
+		backend := newStub(t.Context())
+		lease, releases := backend.lease, 0
+		backend.release = func() error {
 			releases++
 			time.Sleep(time.Second)
 			return errWork
-		}})
+		}
 		lost := lease.Lost()
 
 		var wg sync.WaitGroup
@@ -113,8 +159,9 @@ func TestRunResult(t *testing.T) {
 		"function returns the loss": {core.ErrLost, core.ErrLost, "lease lost"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			release := func(context.Context) error { return tt.releaseErr }
-			lease, _ := core.NewLease(t.Context(), core.LeaseConfig{Release: release})
+			backend := newStub(t.Context())
+			backend.release = func() error { return tt.releaseErr }
+			lease := backend.lease
 			err := lease.Run(t.Context(), func(ctx context.Context) error {
 				if carried, _ := core.FromContext(ctx); carried != lease || ctx.Err() != nil {
 					t.Error("the context does not carry the live lease")
@@ -128,18 +175,18 @@ func TestRunResult(t *testing.T) {
 }
 
 func TestRunSkipsTheFunctionIfTheLeaseHasEnded(t *testing.T) {
-	released := false
-	lease, end := core.NewLease(t.Context(), core.LeaseConfig{Release: func(context.Context) error {
+	backend, released := newStub(t.Context()), false
+	backend.release = func() error {
 		released = true
 		return nil
-	}})
-	end(core.ErrLost)
-	want.ErrorIs(t, lease.Run(t.Context(), nil), core.ErrNotRun, core.ErrLost)
+	}
+	backend.end(core.ErrLost)
+	want.ErrorIs(t, backend.lease.Run(t.Context(), nil), core.ErrNotRun, core.ErrLost)
 	want.Equal(t, "released", released, true)
 }
 
 func TestRunHidesErrNotRunOfANestedCall(t *testing.T) {
-	lease, _ := core.NewLease(t.Context(), core.LeaseConfig{})
+	lease, _ := newLease(t.Context())
 	err := lease.Run(t.Context(), func(context.Context) error {
 		return errors.Join(core.ErrNotRun, &core.NodeError{Err: io.EOF})
 	})
@@ -150,7 +197,7 @@ func TestRunHidesErrNotRunOfANestedCall(t *testing.T) {
 
 func TestRunReleasesAfterPanicOrGoexit(t *testing.T) {
 	for _, exit := range []func(){func() { panic("boom") }, runtime.Goexit} {
-		lease, _ := core.NewLease(t.Context(), core.LeaseConfig{})
+		lease, _ := newLease(t.Context())
 		var wg sync.WaitGroup
 		wg.Go(func() {
 			defer func() { _ = recover() }()
@@ -162,48 +209,38 @@ func TestRunReleasesAfterPanicOrGoexit(t *testing.T) {
 	}
 }
 
-func TestZeroLeaseConfig(t *testing.T) {
-	lease, end := core.NewLease(t.Context(), core.LeaseConfig{})
-	want.Equal(t, "Slot", lease.Slot(), -1)
-	want.Equal(t, "ValidUntil", lease.ValidUntil(), time.Time{})
-	want.NoError(t, lease.Confirm(t.Context()))
-	want.ErrorIs(t, lease.Extend(t.Context(), time.Second), core.ErrInvalid)
-	want.ErrorIs(t, lease.HoldAtLeast(t.Context(), time.Second), core.ErrInvalid)
-
-	end(nil)
-	want.ErrorIs(t, lease.Confirm(t.Context()), context.Canceled)
-}
-
-func TestLeaseConfigIsUsed(t *testing.T) {
+func TestReleaseRequestMayArriveTwice(t *testing.T) {
 	fake.Run(t, func(t *testing.T) {
-		var requestFuncs []func() // one for each call of Listen; calling it requests a release
-		lease, _ := core.NewLease(t.Context(), core.LeaseConfig{
-			Lock:    newMutex(t, nil, fake.NewNode()),
-			Token:   7,
-			Permit:  3,
-			Confirm: func(context.Context) error { return errWork },
-			Listen:  func(request func()) { requestFuncs = append(requestFuncs, request) },
-		})
-		want.Equal(t, "Name", lease.Name(), "m")
-		want.Equal(t, "Token", lease.Token(), 7)
-		want.Equal(t, "Slot", lease.Slot(), 2)
-		want.ErrorIs(t, lease.Confirm(t.Context()), errWork)
+		backend := newStub(t.Context())
+		requested := backend.lease.ReleaseRequested()
+		want.Equal(t, "requested at first", fake.IsClosed(requested), false)
 
-		lease.ReleaseRequested()
-		requestFuncs[0]()
-		requestFuncs[0]()
-		want.Equal(t, "requested", fake.IsClosed(lease.ReleaseRequested()), true)
-		want.Equal(t, "calls of Listen", len(requestFuncs), 1)
+		backend.requestListeners[0]()
+		backend.requestListeners[0]()
+		want.Equal(t, "requested", fake.IsClosed(backend.lease.ReleaseRequested()), true)
+		want.Equal(t, "listeners", len(backend.requestListeners), 1)
 	})
 }
 
-// A custom lease is not ended by the time that ValidUntil returns. The function has to end it, as it does here,
-// so Release must call the function.
-func TestReleaseChecksTheDeadlineOfACustomLease(t *testing.T) {
-	var end context.CancelCauseFunc
-	lease, end := core.NewLease(t.Context(), core.LeaseConfig{ValidUntil: func() time.Time {
-		end(core.ErrLost)
-		return fake.Start
-	}})
-	want.ErrorIs(t, lease.Release(t.Context()), core.ErrLost)
+func TestLeaseChecksItsDeadlineBeforeItIsUsed(t *testing.T) {
+	for name, use := range map[string]func(*core.Lease) context.Context{
+		"Context": (*core.Lease).Context,
+		"Bind":    func(lease *core.Lease) context.Context { return lease.Bind(t.Context()) },
+	} {
+		backend := newStub(t.Context())
+		backend.isPastDeadline = true
+		want.Equal(t, name, context.Cause(use(backend.lease)), core.ErrLost)
+	}
+}
+
+func TestContextCarriesEachLiveLeaseOnce(t *testing.T) {
+	outer, member, ended := newStub(t.Context()), newStub(t.Context()), newStub(t.Context())
+	ctx := ended.lease.Bind(outer.lease.Bind(outer.lease.Context()))
+	ctx = core.JoinLeases(ctx, member.lease).Context()
+	ended.end(core.ErrReleased)
+
+	backends := core.LeaseBackends(ctx)
+	want.Equal(t, "backends, including the group", len(backends), 3)
+	want.Equal(t, "has the member", slices.Contains(backends, core.LeaseBackend(member)), true)
+	want.Equal(t, "has the outer lease", slices.Contains(backends, core.LeaseBackend(outer)), true)
 }

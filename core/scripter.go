@@ -9,21 +9,40 @@ import (
 // Sentinel, or a Cluster. It is all that redlatch needs from a Redis client.
 //
 // Both methods send one command to the primary that serves keys[0], and are safe for concurrent use.
-// There is at least one key, and all keys hash to the same cluster slot.
+// EvalSha does not fall back to EVAL. There is at least one key, and all keys hash to the same cluster slot.
 //
-//   - Keys and arguments are sent byte for byte. The slices must not be modified.
+// Data:
+//
+//   - Keys and arguments are sent byte for byte. The slices must not be modified or appended to.
 //   - A reply is an int64, a string or []byte, or a []any of replies. It belongs to the caller.
+//
+// Errors, which may be wrapped:
+//
 //   - An error reply stays in the error chain with the server's text, starting with its code, as in
-//     "LOADING Redis is loading the dataset in memory". So does a network error.
-//   - NOSCRIPT is reported as [ErrNoScript], a closed client as [ErrClosed], and a pool that refuses
-//     to wait for a free connection as [ErrPoolExhausted].
-//   - The context is passed to the client. A call may outlive it, but must return eventually.
+//     "LOADING Redis is loading the dataset in memory". The code NOSCRIPT is also reported as [ErrNoScript].
+//   - A connection that was closed or has failed is reported with io.EOF, io.ErrUnexpectedEOF, a
+//     *net.OpError or an *os.SyscallError in the chain, to every call that was using it.
+//   - [ErrClosed] means that the application has closed the client, and ends waiting calls for good.
+//     If the client has one error for that and for a closed connection, the adapter must tell them apart.
+//   - A call either waits for a free connection or fails with [ErrPoolExhausted].
+//
+// Timeouts and connections:
+//
+//   - The context is passed to the client. A call to a hung server may outlive it, but must return an
+//     error eventually; the conformance suite allows 15 s by default.
+//   - A connection on which a call has timed out is discarded, unless the client itself detects dead
+//     connections within that time. A gateway may have dropped it silently, and leases are lost if their
+//     extensions keep using it. A late reply never reaches another call.
+//   - A connection that replies READONLY leads to a former primary, and should be discarded too. Otherwise
+//     leases are lost when an address moves to a new primary.
+//   - Idle connections belong to the application, and are left open.
 //
 // A Scripter needs no timeouts or retries of its own. If its client does retry, that is harmless,
 // because every script is safe to run twice. A panic is treated as the call's error.
 //
-// The other interfaces in this file are optional, and locks are equally safe without them. Package
-// conformance tests all of these rules.
+// The other interfaces in this file are optional, and locks are equally safe without them. The rules
+// above also apply to their pipelines. Package conformance tests every rule in this file except the one
+// about READONLY, which needs a failover.
 type Scripter interface {
 	// EvalSha runs the cached script with the given SHA-1 digest.
 	EvalSha(ctx context.Context, sha1 string, keys, args []string) (any, error)
@@ -69,22 +88,23 @@ func PipelineOne(ctx context.Context, p Pipeliner, call Call) (any, error) {
 
 // A Subscriber is a [Scripter] that can receive Pub/Sub messages. Without it, waiters poll.
 type Subscriber interface {
-	// Subscribe listens to channel on a connection that it does not share. It calls ready when the
-	// server has confirmed the subscription, and then deliver for each message, one at a time and
-	// in order. Neither function blocks.
+	// Subscribe listens to channel, which is not a pattern, on a connection that it does not share. It
+	// calls ready when the server has confirmed the subscription, and then deliver for each message,
+	// byte for byte, one at a time and in order. Neither function blocks.
 	//
-	// Subscribe returns an error when ctx ends or the connection fails, and leaves no subscription
-	// or goroutine behind. It need not detect a connection that has gone silent, and must not
-	// reconnect: the caller does both.
+	// Subscribe returns an error when the connection fails or ctx ends, even if the server is silent.
+	// It leaves no subscription or goroutine behind, and calls neither function afterwards. It need not
+	// detect a connection that has gone silent, and must not reconnect: the caller does both.
 	Subscribe(ctx context.Context, channel string, ready func(), deliver func(message string)) error
 }
 
 // A ReplicaWaiter is a [Scripter] that can wait for replication. [Options].MinReplicas requires it.
 type ReplicaWaiter interface {
 	// PipelineAndWait is like [Pipeliner].Pipeline, but follows the calls with "WAIT replicas timeout"
-	// on the same connection, and returns that command's reply as acknowledged. WAIT blocks its
-	// connection, so nothing else may be using that connection meanwhile. If the server answers
-	// WAIT with an error, that is returned as err together with the calls' replies.
+	// on the same connection, and returns that command's reply as acknowledged. The timeout is sent in
+	// milliseconds, and the server validates both numbers. WAIT blocks its connection, so nothing else
+	// may be using that connection meanwhile. If the server answers WAIT with an error, that is
+	// returned as err together with the calls' replies.
 	PipelineAndWait(ctx context.Context, calls []Call, replicas int, timeout time.Duration) (
 		replies []any, acknowledged int, err error)
 }
@@ -99,7 +119,7 @@ type Refresher interface {
 // A Checker is a [Scripter] that can tell whether its client is suitable for locks.
 type Checker interface {
 	// Check returns an error if the client is nil or is configured in a way that would break mutual
-	// exclusion. It is called once, by [NewClient], and must not contact the server.
+	// exclusion. It is called once, by redlatch.New, and must not contact the server.
 	Check() error
 }
 

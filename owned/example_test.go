@@ -10,10 +10,13 @@ import (
 	"github.com/redlatch/redlatch/owned"
 )
 
-// The first step of a pipeline locks an environment for the steps that follow.
+// The first step of a pipeline waits for its turn, and locks an environment for the steps that follow.
 func ExampleLock_Acquire() {
-	lock := owned.New(locks.Client(), "deploy/prod")
-	record, err := lock.Acquire(context.Background(), "pipeline-4711", time.Hour, []byte("release 2.4"))
+	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Minute)
+	defer cancel()
+
+	lock := locks.OwnedLock("deploy/prod")
+	record, err := lock.Acquire(ctx, "pipeline-4711", time.Hour, []byte("release 2.4"))
 
 	var held *owned.HeldError
 	switch {
@@ -21,8 +24,8 @@ func ExampleLock_Acquire() {
 		fmt.Println("locked until", record.ValidUntil)
 	case errors.As(err, &held) && held.SameOwner:
 		fmt.Println("an earlier try of this step has locked it")
-	case errors.As(err, &held):
-		log.Fatalf("%q is deploying %s", held.Holder.Owner, held.Holder.Data)
+	case errors.As(err, &held) && held.Holder.Owner != "":
+		log.Fatalf("%q is still deploying %s", held.Holder.Owner, held.Holder.Data)
 	default:
 		log.Fatal(err)
 	}
@@ -30,7 +33,7 @@ func ExampleLock_Acquire() {
 
 // A later step, in another process, checks that the pipeline still has the lock and asks for more time.
 func ExampleLock_Renew() {
-	lock := owned.New(locks.Client(), "deploy/prod")
+	lock := locks.OwnedLock("deploy/prod")
 	record, err := lock.Renew(context.Background(), "pipeline-4711", time.Hour)
 	if err != nil {
 		log.Fatal(err)
@@ -40,7 +43,7 @@ func ExampleLock_Renew() {
 
 // The last step releases the lock. If it has expired meanwhile, that is no reason to fail.
 func ExampleLock_Release() {
-	lock := owned.New(locks.Client(), "deploy/prod")
+	lock := locks.OwnedLock("deploy/prod")
 	err := lock.Release(context.Background(), "pipeline-4711")
 	if err != nil && !errors.Is(err, owned.ErrNotLocked) {
 		log.Fatal(err)

@@ -11,9 +11,9 @@ import (
 	"time"
 
 	"github.com/redlatch/redlatch/core"
-	"github.com/redlatch/redlatch/internal/fake"
+	"github.com/redlatch/redlatch/internal/testkit/fake"
+	"github.com/redlatch/redlatch/internal/testkit/want"
 	"github.com/redlatch/redlatch/internal/tuning"
-	"github.com/redlatch/redlatch/internal/want"
 	"github.com/redlatch/redlatch/owned"
 )
 
@@ -52,7 +52,7 @@ func newLock(t *testing.T, reads ...fake.Handler) (*owned.Lock, []*fake.Node) {
 	for i, node := range nodes {
 		node.On("read", reads[i])
 	}
-	return owned.New(fake.NewClient(t, nil, nodes...), "m"), nodes
+	return owned.New(fake.NewEngine(t, nil, nodes...), "m"), nodes
 }
 
 func TestInvalidArgumentsSendNothing(t *testing.T) {
@@ -62,11 +62,11 @@ func TestInvalidArgumentsSendNothing(t *testing.T) {
 		errorOf := func(_ owned.Record, err error) error { return err }
 
 		for _, err := range []error{
-			errorOf(lock.Acquire(ctx, "", time.Second, nil)),
-			errorOf(lock.Acquire(ctx, longest+"a", time.Second, nil)),
-			errorOf(lock.Acquire(ctx, "alice", 0, nil)),
-			errorOf(lock.Acquire(ctx, "alice", 1000*24*time.Hour, nil)),
-			errorOf(lock.Acquire(ctx, "alice", time.Second, make([]byte, owned.MaxDataSize+1))),
+			errorOf(lock.TryAcquire(ctx, "", time.Second, nil)),
+			errorOf(lock.TryAcquire(ctx, longest+"a", time.Second, nil)),
+			errorOf(lock.TryAcquire(ctx, "alice", 0, nil)),
+			errorOf(lock.TryAcquire(ctx, "alice", 1000*24*time.Hour, nil)),
+			errorOf(lock.TryAcquire(ctx, "alice", time.Second, make([]byte, owned.MaxDataSize+1))),
 			errorOf(lock.Renew(ctx, "", time.Second)),
 			errorOf(lock.Renew(ctx, "alice", -time.Second)),
 			lock.Release(ctx, ""),
@@ -74,7 +74,7 @@ func TestInvalidArgumentsSendNothing(t *testing.T) {
 			want.ErrorIs(t, err, core.ErrInvalid)
 		}
 		want.Equal(t, "calls", nodes[0].Count("acquire")+nodes[0].Count("read"), 0)
-		want.NoError(t, errorOf(lock.Acquire(ctx, longest, time.Second, largest)))
+		want.NoError(t, errorOf(lock.TryAcquire(ctx, longest, time.Second, largest)))
 	})
 }
 
@@ -83,19 +83,22 @@ func TestAcquireTakesTheMutexBrieflyAndThenCommits(t *testing.T) {
 		node := fake.NewNode()
 		node.SetReplicas(1)
 		node.On("acquire", fake.After(10*ms, fake.Grant(7)))
-		client := fake.NewClient(t, &core.Options{MinReplicas: 1}, node)
-		record, err := owned.New(client, "m").Acquire(t.Context(), "alice", time.Minute, []byte("data"))
+		eng := fake.NewEngine(t, &core.Options{MinReplicas: 1}, node)
+		record, err := owned.New(eng, "m").TryAcquire(t.Context(), "alice", time.Minute, []byte("data"))
 		want.NoError(t, err)
 		wantRecord(t, record, owned.Record{Owner: "alice", Data: []byte("data"), Token: 7, ValidUntil: at(59398 * ms)})
 
 		acquire, commit := node.Last("acquire"), node.Last("commit")
-		want.Equal(t, "keys", commit.Keys, []string{"m", "{m}:state", "{m}:queue", "{m}:waiters", "{m}:owner"})
+		want.Equal(t, "keys", commit.Keys, []string{
+			"m", "m{m}:redlatch:state", "m{m}:redlatch:queue", "m{m}:redlatch:waiters",
+			"m{m}:redlatch:tombstones", "m{m}:redlatch:owner",
+		})
 		want.Equal(t, "provisional TTL", acquire.Arg(3), "9000")
 		want.Equal(t, "commit", commit.Args, []string{acquire.ID(), "60000", "65000", "alice", "data", "7"})
 		want.Equal(t, "replicas", commit.Replicas, 1)
 
 		fake.Sleep(30 * time.Second)
-		want.NoError(t, client.Close())
+		want.NoError(t, eng.Close())
 		want.Equal(t, "further calls", node.Count("extend")+node.Count("release"), 0)
 	})
 }
@@ -114,7 +117,7 @@ func TestAcquireReleasesTheMutexIfTheCommitFails(t *testing.T) {
 			for i, node := range nodes {
 				node.On("commit", tt.commits[i])
 			}
-			_, err := lock.Acquire(t.Context(), "alice", time.Second, nil)
+			_, err := lock.TryAcquire(t.Context(), "alice", time.Second, nil)
 			want.ErrorContains(t, err, tt.message)
 			fake.Sleep(0)
 			want.Equal(t, "releases", nodes[0].Count("release"), 1)
@@ -138,7 +141,7 @@ func TestRefusedAcquireDescribesTheHolder(t *testing.T) {
 			lock, nodes := newLock(t, tt.read)
 			nodes[0].On("acquire", fake.Refuse)
 			nodes[0].On("confirm", fake.Reply(1000))
-			_, err := lock.Acquire(t.Context(), "alice", time.Second, nil)
+			_, err := lock.TryAcquire(t.Context(), "alice", time.Second, nil)
 
 			want.ErrorIs(t, err, core.ErrNotAcquired)
 			want.Equal(t, "wraps a HeldError", errors.As(err, new(*owned.HeldError)), true)
@@ -154,12 +157,12 @@ func TestSameOwnerNeedsReplicas(t *testing.T) {
 		node.On("acquire", fake.Refuse)
 		node.On("read", heldByAlice)
 		node.On("confirm", fake.Reply(1000))
-		lock := owned.New(fake.NewClient(t, &core.Options{MinReplicas: 1}, node), "m")
+		lock := owned.New(fake.NewEngine(t, &core.Options{MinReplicas: 1}, node), "m")
 
-		_, err := lock.Acquire(t.Context(), "alice", time.Second, nil)
+		_, err := lock.TryAcquire(t.Context(), "alice", time.Second, nil)
 		want.ErrorContains(t, err, "NOREPLICAS")
 		node.SetReplicas(1)
-		_, err = lock.Acquire(t.Context(), "alice", time.Second, nil)
+		_, err = lock.TryAcquire(t.Context(), "alice", time.Second, nil)
 		want.ErrorContains(t, err, "same owner")
 	})
 }
@@ -176,6 +179,8 @@ func TestGetReturnsTheHolderOfAMajority(t *testing.T) {
 		"expiries differ":          {reads: []fake.Handler{aliceHolds(10, 0), aliceHolds(5000, 0), heldByAlice}},
 		"minority":                 {[]fake.Handler{heldByAlice, free, free}, "not locked"},
 		"the failed node can tell": {[]fake.Handler{heldByAlice, heldByBob, fake.Loading}, "node 2: LOADING"},
+		"mutex":                    {[]fake.Handler{heldAsMutex}, "another client"},
+		"no record yet":            {[]fake.Handler{uncommitted}, "another client"},
 		"malformed":                {[]fake.Handler{fake.OK}, "unexpected reply"},
 	} {
 		fake.Subtest(t, name, func(t *testing.T) {

@@ -266,10 +266,7 @@ func TestElectionEndsWhenProviderCloses(t *testing.T) {
 
 func TestElectionRejectsSharedLocks(t *testing.T) {
 	locks := redlatchtest.New(t, nil)
-	pair, err := locks.Semaphore("leaders", 2)
-	if err != nil {
-		t.Fatal(err)
-	}
+	pair := locks.Semaphore("leaders", 2)
 	for _, lock := range []redlatch.Locker{locks.RWMutex("leader").RLocker(), redlatch.WaitForReady(pair.Locker())} {
 		if err := election.Run(t.Context(), lock, neverLeads(t)); !errors.Is(err, redlatch.ErrInvalid) {
 			t.Errorf("Run(%s) = %v, want ErrInvalid", lock.Name(), err)

@@ -32,8 +32,8 @@ func ExampleNode() {
 		_, err := second.Mutex("report").TryLock(ctx)
 		return err
 	})
-	fmt.Println(err)
-	// Output: redlatch: mutex "report": held or awaited by another client
+	fmt.Println("busy:", errors.Is(err, redlatch.ErrNotAcquired))
+	// Output: busy: true
 }
 
 // Test what your code does while Redis is unavailable.
@@ -73,7 +73,7 @@ func ExampleNode_Restart() {
 	err = redlatch.Do(context.Background(), locks.Mutex("report"), func(ctx context.Context) error {
 		node.Restart()
 
-		// Otherwise the holder would find out at its next extension.
+		// Otherwise the holder would find out about a second later.
 		lease, _ := redlatch.FromContext(ctx)
 		_ = lease.Confirm(ctx)
 

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/redlatch/redlatch/core"
-	"github.com/redlatch/redlatch/redlatchtest/server"
+	"github.com/redlatch/redlatch/redlatchtest/internal/server"
 )
 
 // A Node is an in-memory Redis server together with its adapter. Pass it to [New], or to [redlatch.New] outside
@@ -83,7 +83,7 @@ func (n *Node) Recover() {
 }
 
 // Restart ends the node's fault and erases its data, as restarting a server without persistence does. A holder
-// learns that its lock is gone at its next extension, or by calling [core.Lease.Confirm].
+// learns that its lock is gone in about a second, or at once by calling [core.Lease.Confirm].
 func (n *Node) Restart() {
 	// Fencing tokens follow the clock, so they would repeat if a restart took no virtual time.
 	time.Sleep(time.Millisecond)

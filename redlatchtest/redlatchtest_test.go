@@ -15,7 +15,6 @@ import (
 
 	"github.com/redlatch/redlatch"
 	"github.com/redlatch/redlatch/observe"
-	"github.com/redlatch/redlatch/owned"
 	"github.com/redlatch/redlatch/redlatchtest"
 )
 
@@ -93,14 +92,11 @@ func TestLocksThatWillBeFreedDoNotFailTheTest(t *testing.T) {
 			<-mustLock(t, redlatch.HoldAtMost(locks.Mutex("report"), time.Minute)).Lost()
 		},
 		"fixed TTL": func(t *testing.T, locks *redlatch.Provider) {
-			mutex, err := locks.Mutex("report").With(redlatch.LockOptions{TTL: time.Hour})
-			if err != nil {
-				t.Fatal(err)
-			}
+			mutex := locks.Mutex("report").With(redlatch.LockOptions{TTL: time.Hour})
 			mustLock(t, mutex)
 		},
 		"owned": func(t *testing.T, locks *redlatch.Provider) {
-			if _, err := owned.New(locks.Client(), "deploy").Acquire(t.Context(), "ci", time.Hour, nil); err != nil {
+			if _, err := locks.OwnedLock("deploy").TryAcquire(t.Context(), "ci", time.Hour, nil); err != nil {
 				t.Fatal(err)
 			}
 		},

@@ -6,8 +6,8 @@ import (
 	"context"
 	"testing"
 
-	"github.com/redlatch/redlatch/internal/fake"
-	"github.com/redlatch/redlatch/internal/want"
+	"github.com/redlatch/redlatch/internal/testkit/fake"
+	"github.com/redlatch/redlatch/internal/testkit/want"
 )
 
 func TestUnanimousTokenNeedsNoSecondRound(t *testing.T) {

@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/redlatch/redlatch/core"
-	"github.com/redlatch/redlatch/internal/fake"
-	"github.com/redlatch/redlatch/internal/want"
+	"github.com/redlatch/redlatch/internal/testkit/fake"
+	"github.com/redlatch/redlatch/internal/testkit/want"
 	"github.com/redlatch/redlatch/observe"
 	"github.com/redlatch/redlatch/redlock"
 )
@@ -19,8 +19,8 @@ func TestNodeThatRefusedIsRepaired(t *testing.T) {
 		var events fake.Events
 		nodes := fake.NewNodes(3)
 		nodes[2].On("acquire", fake.After(50*ms, fake.Refuse), fake.Queue(-1), fake.Queue(-1), grant)
-		client := fake.NewClient(t, &core.Options{Observer: events.Observe}, nodes...)
-		_, err := redlock.NewMutex(client, "m").TryLock(t.Context())
+		eng := fake.NewEngine(t, &core.Options{Observer: events.Observe}, nodes...)
+		_, err := redlock.NewMutex(eng, "m").TryLock(t.Context())
 		want.NoError(t, err)
 		fake.Sleep(5 * time.Second)
 
@@ -33,11 +33,10 @@ func TestNodeThatRefusedIsRepaired(t *testing.T) {
 	})
 }
 
-func TestLockWithAFixedTTLIsNotRepaired(t *testing.T) {
+func TestFixedTTLIsNotRepairedUnlessItIsExtended(t *testing.T) {
 	fake.Run(t, func(t *testing.T) {
 		m, nodes := newMutex(t, "acquire", votes("yyn")...)
-		m, err := m.With(core.LockOptions{TTL: time.Hour})
-		want.NoError(t, err)
+		m = m.With(core.LockOptions{TTL: time.Hour})
 		fake.Lock(t, m)
 		fake.Sleep(5 * time.Second)
 		want.Equal(t, "attempts on the node that refused", nodes[2].Count("acquire"), 1)

@@ -10,7 +10,7 @@ import (
 
 	"github.com/redlatch/redlatch/core"
 	"github.com/redlatch/redlatch/internal/failure"
-	"github.com/redlatch/redlatch/internal/fake"
+	"github.com/redlatch/redlatch/internal/testkit/fake"
 	"github.com/redlatch/redlatch/redlock"
 )
 
@@ -33,10 +33,11 @@ func newMutex(t *testing.T, script string, handlers ...fake.Handler) (*redlock.M
 	for i, node := range nodes {
 		node.On(script, handlers[i])
 	}
-	return redlock.NewMutex(fake.NewClient(t, nil, nodes...), "m"), nodes
+	return redlock.NewMutex(fake.NewEngine(t, nil, nodes...), "m"), nodes
 }
 
-// votes translates one letter per node into handlers.
+// votes translates one letter per node into handlers. To a script other than acquire, "y" and "n" say whether the
+// node still has the lock.
 func votes(letters string) (handlers []fake.Handler) {
 	byLetter := map[rune]fake.Handler{
 		'y': grant,

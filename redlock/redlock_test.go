@@ -8,24 +8,23 @@ import (
 	"time"
 
 	"github.com/redlatch/redlatch/core"
-	"github.com/redlatch/redlatch/internal/fake"
 	"github.com/redlatch/redlatch/internal/ids"
-	"github.com/redlatch/redlatch/internal/want"
+	"github.com/redlatch/redlatch/internal/testkit/fake"
+	"github.com/redlatch/redlatch/internal/testkit/want"
 	"github.com/redlatch/redlatch/redlock"
 )
 
 func TestWhatEachMethodSends(t *testing.T) {
 	fake.Run(t, func(t *testing.T) {
 		node := fake.NewNode()
-		client := fake.NewClient(t, &core.Options{KeyPrefix: "app:"}, node)
-		m, err := redlock.NewMutex(client, "m").With(core.LockOptions{TTL: time.Second})
-		want.NoError(t, err)
-		rw, err := redlock.NewRWMutex(client, "m").With(core.LockOptions{TTL: time.Second})
-		want.NoError(t, err)
+		eng := fake.NewEngine(t, &core.Options{KeyPrefix: "app:"}, node)
+		m := redlock.NewMutex(eng, "m").With(core.LockOptions{TTL: time.Second})
+		rw := redlock.NewRWMutex(eng, "m").With(core.LockOptions{TTL: time.Second})
 		want.Equal(t, "names", m.Name()+" "+rw.Name(), "m m")
 
-		mutexKeys := []string{"app:m", "{app:m}:state", "{app:m}:queue", "{app:m}:waiters"}
-		rwKeys := []string{"{app:m}:rw", "{app:m}:rw:state", "{app:m}:rw:queue", "{app:m}:rw:waiters"}
+		const p = "app:m{app:m}:redlatch:"
+		mutexKeys := []string{"app:m", p + "state", p + "queue", p + "waiters", p + "tombstones"}
+		rwKeys := []string{p + "rw", p + "rw:state", p + "rw:queue", p + "rw:waiters", p + "rw:tombstones"}
 		for name, tt := range map[string]struct {
 			lock                   func(context.Context) (*core.Lease, error)
 			keys                   []string
@@ -53,7 +52,7 @@ func TestWhatEachMethodSends(t *testing.T) {
 			want.Equal(t, name+": has a queue entry", call.Arg(6) != "", tt.waits)
 		}
 
-		_, err = rw.With(core.LockOptions{TTL: -1})
+		_, err := rw.With(core.LockOptions{TTL: -1}).RLock(t.Context())
 		want.ErrorIs(t, err, core.ErrInvalid)
 	})
 }

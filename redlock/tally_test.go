@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/redlatch/redlatch/internal/fake"
-	"github.com/redlatch/redlatch/internal/want"
+	"github.com/redlatch/redlatch/internal/testkit/fake"
+	"github.com/redlatch/redlatch/internal/testkit/want"
 )
 
 // A voteTest gives the outcome of a round, and how long it takes, for the replies of the nodes; see votes.
@@ -52,15 +52,15 @@ func TestVotesOnAnExtension(t *testing.T) {
 		{"ynY", "ok", 50 * ms},
 		{"nn-", "lost", 0},
 		{"ynN", "lost", 50 * ms},
-		{"yff", "[1 2]", 0},
-		{"ynf", "[2]", 0},
+		{"yff", "[1 2]", 3 * time.Second}, // failures are retried for Timeout
+		{"ynf", "[2]", 3 * time.Second},
 		{"yn-", "[2]", 3 * time.Second}, // the lease depends on node 2, so it gets more than the grace
 		{"yynn", "lost", 0},
 	} {
 		fake.Subtest(t, tt.votes, func(t *testing.T) {
 			m, _ := newMutex(t, "extend", votes(tt.votes)...)
 			want.Equal(t, "outcome", describe(fake.Lock(t, m).Confirm(t.Context())), tt.outcome)
-			want.Equal(t, "time taken", fake.Now(), tt.took)
+			want.Equal(t, "time taken", fake.Now().Truncate(50*ms), tt.took)
 		})
 	}
 }

@@ -9,12 +9,9 @@ import (
 
 // Three printers are shared by any number of processes. The slot says which one is free.
 func ExampleSemaphore() {
-	printers, err := locks.Semaphore("printers", 3)
-	if err != nil {
-		log.Fatal(err)
-	}
+	printers := locks.Semaphore("printers", 3)
 
-	err = redlatch.Do(context.Background(), printers.Locker(), func(ctx context.Context) error {
+	err := redlatch.Do(context.Background(), printers.Locker(), func(ctx context.Context) error {
 		lease, _ := redlatch.FromContext(ctx)
 		return printOn(ctx, lease.Slot()) // 0, 1 or 2
 	})
@@ -25,10 +22,7 @@ func ExampleSemaphore() {
 
 // A job takes one permit for each gigabyte of a shared disk that it needs.
 func ExampleSemaphore_AcquireN() {
-	disk, err := locks.Semaphore("scratch-disk", 500)
-	if err != nil {
-		log.Fatal(err)
-	}
+	disk := locks.Semaphore("scratch-disk", 500)
 
 	ctx := context.Background()
 	lease, err := disk.AcquireN(ctx, 40)

@@ -15,7 +15,7 @@ for _, holder in ipairs({id, REVOKED_FROM .. id, RELEASED_BY .. id}) do
     elseif holder == id then
       -- Keeping the TTL keeps others out until after the holder's deadline.
       local ttl = timeLeft(id)
-      replace(id, REVOKED_FROM .. id, integer(ttl < 0 and DEFAULT_TTL or math.max(ttl, 1)))
+      replace(id, REVOKED_FROM .. id, ttl < 0 and DEFAULT_TTL or math.max(ttl, 1))
     end
     return OK
   end

@@ -14,8 +14,8 @@ import (
 	"time"
 
 	"github.com/redlatch/redlatch/internal/dispatch"
+	"github.com/redlatch/redlatch/internal/testkit/want"
 	"github.com/redlatch/redlatch/internal/tuning"
-	"github.com/redlatch/redlatch/internal/want"
 	"github.com/redlatch/redlatch/observe"
 )
 

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"os"
 	"regexp"
 	"slices"
 	"strings"
@@ -138,6 +139,10 @@ func BrokenConnection(err error) bool {
 	var opErr *net.OpError
 	if errors.As(err, &opErr) {
 		return opErr.Op == "read" || opErr.Op == "write"
+	}
+	var syscallErr *os.SyscallError // go-redis removes the OpError from the failure of a handshake
+	if errors.As(err, &syscallErr) {
+		return syscallErr.Syscall == "read" || syscallErr.Syscall == "write"
 	}
 	return errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF)
 }

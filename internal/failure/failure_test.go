@@ -83,6 +83,7 @@ func TestPredicates(t *testing.T) {
 		{err: netError("dial"), rejected: true},
 		{err: netError("read"), broken: true},
 		{err: netError("write"), broken: true},
+		{err: os.NewSyscallError("read", errors.New("connection reset by peer")), broken: true},
 		{err: io.EOF, broken: true},
 		{err: io.ErrUnexpectedEOF, broken: true},
 		{err: context.DeadlineExceeded},

@@ -46,6 +46,7 @@ var Rules = []Rule{
 	{"ERR ACL failure in script", Permanent, false, "the user's ACL denies a command in a script"},
 	{"ERR The user executing the script", Permanent, false, "the user's ACL denies a command in a script (Redis 7.0)"},
 	{"NOUPTIME", Permanent, false, "Options.RestartGuard is set, but the user may not run INFO"},
+	{"BADTOKEN", Permanent, false, "another program has stored a fencing token that is out of range"},
 	{"DENIED", Permanent, false, "the server is in protected mode"},
 	{"MOVED", Permanent, false, "the server is part of a cluster, but the client is not a cluster client"},
 	{"ERR No such master with that name", Permanent, false, "Sentinel does not know the primary's name"},

@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"github.com/redlatch/redlatch/internal/ids"
-	"github.com/redlatch/redlatch/internal/want"
+	"github.com/redlatch/redlatch/internal/testkit/want"
 )
 
 const client = "0123456789abcdef"

@@ -1,4 +1,5 @@
-// Package keys names the Redis keys of a lock so that they all hash to one Redis Cluster slot.
+// Package keys names the Redis keys that a lock needs besides the one that the user has chosen. They are called
+// its siblings. They are plainly ours, belong to only one lock, and hash to the same Redis Cluster slot as its key.
 //
 // The Redis Cluster specification hashes only a key's hash tag if it has one: the text between the
 // first "{" and the next "}", unless that text is empty.
@@ -10,23 +11,53 @@ import (
 	"sync"
 )
 
+// Marker is part of every key that redlatch names itself, and of no key that a user may lock.
+const Marker = ":redlatch:"
+
 const numSlots = 16384
 
-// SiblingPrefix returns a prefix for the other keys of the lock that is stored at key. Any key that
-// starts with it hashes to the same slot as key, and different keys get different prefixes.
+// IsReserved reports whether key could be one that redlatch has named.
+func IsReserved(key string) bool { return strings.Contains(key, Marker) }
+
+// Mark returns the key under which a provider marks its nodes. It is no lock's sibling, because those have a brace or
+// a bar before the marker.
+func Mark(keyPrefix, providerID string) string { return keyPrefix + "mark" + Marker + providerID }
+
+// SiblingPrefix returns the start of the siblings of key, which must not be reserved. Different keys get different
+// prefixes; see [Split].
+//
+// The prefix is normally the key, a hash tag and the marker, as in "app:job{app:job}:redlatch:". It starts with the
+// key so that an ACL pattern for the key covers its siblings too.
 func SiblingPrefix(key string) string {
+	tag := hashedPart(key)
 	switch {
-	case hashedPart(key) != key:
-		// The key has its own hash tag. The second colon keeps the siblings of "{a}" apart from those of "a".
-		return key + "::"
-	case key != "" && !strings.Contains(key, "}"):
-		return "{" + key + "}:"
+	case tag != key, key != "" && !strings.ContainsAny(key, "{}"):
+		// If the key has a tag of its own, it is repeated. That keeps the siblings of "a{a}" apart from those of "a".
+		return key + "{" + tag + "}" + Marker
+	case !strings.Contains(key, "{"):
+		// The key is empty or has a closing brace, so it cannot be a tag.
+		return key + "{" + tagForSlotOf(key) + "}" + Marker
 	default:
-		// The key cannot serve as a hash tag, so use a number that hashes to the same slot. The bar
-		// distinguishes the result from the siblings of a key whose own tag is that number.
-		return "{" + strconv.Itoa(int(slotTags()[Slot(key)])) + "}:" + key + "|"
+		// The key has an opening brace but no tag. That brace would spoil any tag after it, so the tag comes first.
+		return "{" + tagForSlotOf(key) + "}" + key + "|" + Marker
 	}
 }
+
+// Split is the inverse of [SiblingPrefix]. If sibling is SiblingPrefix(key) + suffix, it returns key and suffix.
+func Split(sibling string) (key, suffix string, ok bool) {
+	head, suffix, _ := strings.Cut(sibling, Marker)
+	tag := "{" + hashedPart(head) + "}"
+
+	if rest, tagComesFirst := strings.CutSuffix(head, "|"); tagComesFirst {
+		key = strings.TrimPrefix(rest, tag)
+	} else {
+		key = strings.TrimSuffix(head, tag)
+	}
+	return key, suffix, SiblingPrefix(key)+suffix == sibling
+}
+
+// tagForSlotOf returns a number that hashes to the same slot as key.
+func tagForSlotOf(key string) string { return strconv.Itoa(int(slotTags()[Slot(key)])) }
 
 // hashedPart returns the hash tag of key, or all of key if it has none.
 func hashedPart(key string) string {

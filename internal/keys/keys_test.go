@@ -1,7 +1,6 @@
 package keys_test
 
 import (
-	"strings"
 	"testing"
 
 	"github.com/redlatch/redlatch/internal/keys"
@@ -28,13 +27,13 @@ func TestSlotMatchesRedis(t *testing.T) {
 // All clients of a lock must agree on these prefixes, so they can never change.
 func TestSiblingPrefix(t *testing.T) {
 	for key, want := range map[string]string{
-		"orders":     "{orders}:",
-		"a{b":        "{a{b}:",
-		"a\x00\r\nb": "{a\x00\r\nb}:",
-		"a{b}c":      "a{b}c::",
-		"{{a}}":      "{{a}}::",
-		"":           "{3560}:|",
-		"a}b":        "{20658}:a}b|",
+		"orders":     "orders{orders}:redlatch:",
+		"a\x00\r\nb": "a\x00\r\nb{a\x00\r\nb}:redlatch:",
+		"a{b}c":      "a{b}c{b}:redlatch:",
+		"{{a}}":      "{{a}}{{a}:redlatch:",
+		"":           "{3560}:redlatch:",
+		"a}b":        "a}b{20658}:redlatch:",
+		"foo{}{bar}": "{10168}foo{}{bar}|:redlatch:",
 	} {
 		if got := keys.SiblingPrefix(key); got != want {
 			t.Errorf("SiblingPrefix(%q) = %q, want %q", key, got, want)
@@ -42,41 +41,43 @@ func TestSiblingPrefix(t *testing.T) {
 	}
 }
 
-// siblingNames are what the kinds of lock append to the prefix.
-var siblingNames = []string{
-	"state", "queue", "waiters", "owner",
-	"rw", "rw:state", "rw:queue", "rw:waiters",
-	"permits:state", "permits:queue", "permits:waiters", "permits:slots",
-}
-
-// FuzzSiblings checks that a lock's keys are all in one slot, and that two locks share none.
-func FuzzSiblings(f *testing.F) {
-	for _, pair := range [][2]string{
-		{"orders", "Orders"}, {"a}b", "a{b}c"}, {"{}a", "{}b"}, {"a", "{a}"}, {"a", "{a}:"}, {"a", "{a}:rw"},
-		{"a:", "{a}"}, {"{{a}}", "{{a}"}, {"\x00", "\xff\xfe"}, {"a|b", "a}|b"}, {"{a}", "{a}::rw"},
-	} {
-		f.Add(pair[0], pair[1])
-	}
-	// A key that cannot be a hash tag borrows a number, which another key may have as its own tag.
-	for _, key := range []string{"", "}:"} {
-		tag, _, _ := strings.Cut(keys.SiblingPrefix(key), "}")
-		f.Add(key, tag+"}")
-		f.Add(key, tag+"}:"+strings.TrimSuffix(key, ":"))
+// FuzzSplit checks that a sibling is in its key's slot, is reserved, and leads back to its key and no other.
+func FuzzSplit(f *testing.F) {
+	seeds := []string{"", "a", "a{a}", "{a}", "a}b", "a{b", "{}", "{}{1}", "{{a}}", "a|", "{a}|", "a:redlatch"}
+	for _, key := range seeds {
+		f.Add(key, "rw:state")
 	}
 
-	f.Fuzz(func(t *testing.T, a, b string) {
-		lockOf := map[string]string{}
-		for _, key := range []string{a, b} {
-			for _, name := range siblingNames {
-				sibling := keys.SiblingPrefix(key) + name
-				if got, want := keys.Slot(sibling), keys.Slot(key); got != want {
-					t.Errorf("%q is in slot %d, but %q is in slot %d", sibling, got, key, want)
-				}
-				if other, ok := lockOf[sibling]; ok && other != key {
-					t.Errorf("%q belongs to both %q and %q", sibling, other, key)
-				}
-				lockOf[sibling] = key
-			}
+	f.Fuzz(func(t *testing.T, key, suffix string) {
+		if keys.IsReserved(key) {
+			t.Skip("the key cannot be locked")
+		}
+
+		sibling := keys.SiblingPrefix(key) + suffix
+		if got, want := keys.Slot(sibling), keys.Slot(key); got != want {
+			t.Errorf("%q is in slot %d, but %q is in slot %d", sibling, got, key, want)
+		}
+		if !keys.IsReserved(sibling) {
+			t.Errorf("%q is not reserved", sibling)
+		}
+		if gotKey, gotSuffix, ok := keys.Split(sibling); !ok || gotKey != key || gotSuffix != suffix {
+			t.Errorf("Split(%q) = %q, %q, %v; want %q, %q", sibling, gotKey, gotSuffix, ok, key, suffix)
+		}
+		if mark := keys.Mark(key, "0123456789abcdef"); !keys.IsReserved(mark) || isSibling(mark) {
+			t.Errorf("the mark %q could be a key of some lock", mark)
 		}
 	})
+}
+
+func TestOtherKeysAreNoSiblings(t *testing.T) {
+	for _, key := range []string{"", "a", "{a}:state", "a{a}", "a:redlatch:state", "a{b}:redlatch:state", ":redlatch:"} {
+		if isSibling(key) {
+			t.Errorf("%q was taken for a sibling", key)
+		}
+	}
+}
+
+func isSibling(key string) bool {
+	_, _, ok := keys.Split(key)
+	return ok
 }

@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	"github.com/redlatch/redlatch/internal/replies"
-	"github.com/redlatch/redlatch/internal/want"
+	"github.com/redlatch/redlatch/internal/testkit/want"
 )
 
 func TestUnpack(t *testing.T) {

@@ -27,13 +27,23 @@ const (
 	// the value that Linux uses for TCP, and is longer than an ordinary scheduling delay.
 	MinRetransmissionTimeout = 200 * time.Millisecond
 
-	// MaxResendsInFlight bounds the connections that retransmissions tie up while a server hangs.
-	// It lets one batch be resent at the minimum interval for the whole default timeout.
-	MaxResendsInFlight = 16
+	// MaxResendsInFlight bounds the connections that one lane's retransmissions tie up while a server
+	// hangs. With the batches themselves, they leave room in go-redis's default pool on two processors.
+	MaxResendsInFlight = 4
+
+	// MaxUrgentResendsInFlight replaces that bound for an automatic extension that has used half its
+	// time. A lease with the default Expiry then gets past 50 connections that have died silently.
+	MaxUrgentResendsInFlight = 32
 
 	// MaxBrokenConnections is how many closed connections a batch may run into before it fails.
 	// After a server restart, every idle connection in a pool is closed; few pools keep more.
 	MaxBrokenConnections = 32
+
+	// MaxBrokenInARow is how many connections may break, with no answer in between, before the server
+	// is blamed rather than the pool. Until it answers, each batch then gets one connection, and batches
+	// are ReconnectInterval apart, which is too short to cost a lease.
+	MaxBrokenInARow   = 4 * MaxBrokenConnections
+	ReconnectInterval = 50 * time.Millisecond
 
 	// WorkerIdleTimeout is how long a sender goroutine waits for more work. It only has to bridge
 	// the gaps between calls that are frequent enough for the cost of a goroutine to matter.
@@ -43,6 +53,10 @@ const (
 	// takes to notice that a node has recovered.
 	MinBackoff = 10 * time.Millisecond
 	MaxBackoff = time.Second
+
+	// MaxMessagesPerScript bounds the messages to holders that one script publishes, because the server
+	// does nothing else meanwhile. They take about a millisecond.
+	MaxMessagesPerScript = 1000
 
 	// MarkTTL is how long a node keeps the mark that tells it apart from the client's other nodes.
 	// It is much longer than a call takes, yet a dead node costs the others two calls a minute.
@@ -63,6 +77,14 @@ const (
 	// meanwhile, so this only bounds how long hand-overs are slow after a connection dies.
 	HeartbeatInterval = 2 * time.Second
 
+	// RefusedCommandInterval is the mean time between tries of SUBSCRIBE or PUBLISH on a server that
+	// denies them. Only an operator can change that, and waiters poll meanwhile.
+	RefusedCommandInterval = time.Minute
+
+	// MaxSubscriptionFailures is how many retries in a row may fail on a node that answers other calls
+	// before that counts as a refusal too. They take about four seconds, which outlasts a hiccup.
+	MaxSubscriptionFailures = 10
+
 	// SubscriptionIdleTimeout keeps a subscription open between bursts of contention, which saves a
 	// new connection for each.
 	SubscriptionIdleTimeout = 10 * time.Second
@@ -70,6 +92,11 @@ const (
 	// MaxWaitersPerLock bounds the entries that one process has in a lock's queue, and so its
 	// polling. It is also how many readers or permits the process gets per round trip.
 	MaxWaitersPerLock = 64
+
+	// QueueEntryRefreshPercent is how much of its TTL a queue entry uses up before it is refreshed, if an
+	// entry of the same process is ahead of it. By default, that makes 22 calls a second for a full queue, and
+	// leaves each about a second to arrive. One that is late gets its position back.
+	QueueEntryRefreshPercent = 75
 
 	// MaxCohortDuration and MaxCohortSize bound how long a process passes a lock between its own
 	// goroutines. A hundred hand-overs make the cost of the round trips negligible, and other
@@ -88,9 +115,13 @@ const (
 
 // Leases and events.
 const (
-	// ClockCheckInterval is how often the wall clock is compared with the monotonic clock while
-	// leases are held. It bounds how long a holder works on after its machine wakes from suspend.
-	ClockCheckInterval = time.Second
+	// CheckInterval is how often, while leases are held, the wall clock is compared with the monotonic clock
+	// and the nodes are asked whether they still have the locks. It bounds how long a holder works on after
+	// its machine wakes from suspend, or its server loses its data.
+	CheckInterval = time.Second
+
+	// MaxChecksPerInterval bounds the cost of those checks to one batch, however many leases there are.
+	MaxChecksPerInterval = MaxBatchSize
 
 	// MaxQueuedEvents bounds the memory that a slow observer costs to about 4 MB.
 	MaxQueuedEvents = 1 << 14

@@ -9,8 +9,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/redlatch/redlatch/internal/testkit/want"
 	"github.com/redlatch/redlatch/internal/tuning"
-	"github.com/redlatch/redlatch/internal/want"
 	"github.com/redlatch/redlatch/internal/workers"
 )
 

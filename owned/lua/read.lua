@@ -4,7 +4,10 @@
 -- empty if the holder has no record.
 
 local holder = redis.call('GET', holdersKey)
-if not holder then return {'', 0, '', '', 0, 0} end
+if not holder then
+  requirePrimary()
+  return {'', 0, '', '', 0, 0}
+end
 
 local record = redis.call('HMGET', recordKey, 'id', 'owner', 'data', 'token', 'version')
 if not record[1] or (holder ~= record[1] and holder ~= REVOKED_FROM .. record[1]) then

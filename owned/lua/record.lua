@@ -13,5 +13,5 @@ local recordKey = KEYS[#KEYS]
 -- Keeps the record for ttl ms, and the last fencing token for stateTTL ms.
 local function keepRecord(ttl, stateTTL)
   redis.call('PEXPIRE', recordKey, integer(ttl))
-  keepKey(stateKey, tonumber(stateTTL))
+  keepKey(stateKey, stateTTL)
 end

@@ -6,15 +6,16 @@
 --
 -- Replies OK, or REFUSED if id does not hold the mutex.
 
-local ttl, stateTTL, versionRead = tonumber(ARGV[2]), ARGV[3], ARGV[4]
+local ttl, stateTTL, versionRead = tonumber(ARGV[2]), tonumber(ARGV[3]), ARGV[4]
 
 local record = redis.call('HMGET', recordKey, 'id', 'version')
-if not holds(id) or record[1] ~= id then return REFUSED end
+if not holds(id) or record[1] ~= id then
+  requirePrimary()
+  return REFUSED
+end
 
 if record[2] ~= versionRead then ttl = math.max(ttl, timeLeft(id)) end
-replace(id, id, integer(ttl))
+replace(id, id, ttl)
 redis.call('HINCRBY', recordKey, 'version', '1')
 keepRecord(ttl, stateTTL)
-
-openQueue().notifyFirst()
 return OK

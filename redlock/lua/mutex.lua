@@ -1,4 +1,4 @@
--- mutex.lua: the rules of a mutex. See core/lua/prelude.lua for what each function must do.
+-- mutex.lua: the rules of a mutex. See core/engine/lua/prelude.lua for what each function must do.
 --
 -- A mutex is a string that contains its holder's ID, the layout of every SET NX PX lock. It
 -- therefore excludes holders that use redsync, redislock or DistributedLock.Redis.
@@ -11,18 +11,20 @@ local function timeLeft()
   return redis.call('PTTL', holdersKey)
 end
 
-local nextExpiry = timeLeft
+local function nextExpiry()
+  return timeLeft(), redis.call('GET', holdersKey)
+end
 
 local function hasRoomFor()
   return redis.call('EXISTS', holdersKey) == 0
 end
 
 local function admit(holder, _, ttl)
-  redis.call('SET', holdersKey, holder, 'PX', ttl)
+  redis.call('SET', holdersKey, holder, 'PX', integer(ttl))
 end
 
 local function replace(holder, successor, ttl)
-  redis.call('PEXPIRE', holdersKey, ttl)
+  redis.call('PEXPIRE', holdersKey, integer(ttl))
   if successor ~= holder then admit(successor, nil, ttl) end
 end
 

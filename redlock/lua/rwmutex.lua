@@ -1,4 +1,4 @@
--- rwmutex.lua: the rules of a reader-writer lock, on top of core/lua/holderset.lua.
+-- rwmutex.lua: the rules of a reader-writer lock, on top of core/engine/lua/holderset.lua.
 --
 -- The mode is 'read' or 'write', and every ID starts with its mode. The set holds either one writer
 -- or any number of readers.
@@ -9,8 +9,14 @@ local function isReader(holder)
 end
 
 local function hasRoomFor(mode)
-  for _, holder in ipairs(expiredHolders()) do evict(holder) end
+  local _, anyHolder = nextExpiry()
+  if not anyHolder then
+    -- No expired reader may stay beside a writer, because setting the clock back would revive it. This is
+    -- the same work that the server does when the key expires.
+    if redis.call('EXISTS', holdersKey) == 1 then redis.call('DEL', holdersKey) end
+    return true
+  end
 
-  local anyHolder = redis.call('ZRANGE', holdersKey, '0', '0')[1]
-  return not anyHolder or (mode == 'read' and isReader(anyHolder) ~= nil)
+  for _, holder in ipairs(expiredMembers(MAX_MEMBERS_PRUNED)) do evict(holder) end
+  return mode == 'read' and isReader(anyHolder) ~= nil
 end

@@ -1,3 +1,3 @@
 -- count.lua: counts the permits that are in use. It changes nothing.
 
-return redis.call('ZCOUNT', holdersKey, integer(nowMillis() + 1), '+inf')
+return permitsInUse()

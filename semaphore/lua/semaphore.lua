@@ -1,4 +1,4 @@
--- semaphore.lua: the rules of a counting semaphore, on top of core/lua/holderset.lua.
+-- semaphore.lua: the rules of a counting semaphore, on top of core/engine/lua/holderset.lua.
 --
 -- The mode is "<permits>/<limit>": how many permits the caller wants, and how many it believes exist.
 --
@@ -8,7 +8,10 @@
 -- A sorted set of the holders, scored by slot. No two holders have the same slot.
 local slotsKey = KEYS[#KEYS]
 
-local admitMember, replaceMember, evictMember, listMembers = admit, replace, evict, listHolders
+-- How many slots a call examines at most, when it looks for those that were left behind.
+local MAX_SLOTS_EXAMINED = 2000
+
+local listMembers = listHolders
 
 local function parseMode(mode)
   local permits, limit = string.match(mode, '^(%d+)/(%d+)$')
@@ -25,12 +28,51 @@ local function countPermits(holder)
   return n
 end
 
+local function holderOf(member)
+  return string.match(member, '^#%d+:(.*)') or member
+end
+
+-- Returns how many permits it has removed.
+function evict(holder)
+  local permits = countPermits(holder)
+  for n = 1, permits do redis.call('ZREM', holdersKey, permitName(holder, n)) end
+  redis.call('ZREM', slotsKey, holder)
+  return permits
+end
+
+-- Evicts expired holders until none is left or it has removed the wanted number of permits. Returns how many it
+-- has removed, which may be more, because a holder goes with all of its permits.
+local function evictExpired(wanted)
+  local removed = 0
+  while removed < wanted do
+    local member = expiredMembers(1)[1]
+    if not member then break end
+
+    removed = removed + evict(holderOf(member))
+    redis.call('ZREM', holdersKey, member) -- evict misses it if another program has removed some of the others
+  end
+  return removed
+end
+
 function admit(holder, mode, ttl)
-  for n = 1, parseMode(mode) do admitMember(permitName(holder, n), mode, ttl) end
+  -- Setting the clock back revives the expired permits that are still stored. They cannot exceed the limit even
+  -- then, because each new permit displaces one of them.
+  local permits = parseMode(mode)
+  local removed = evictExpired(permits + MAX_MEMBERS_PRUNED)
+
+  local expiry = integer(nowMillis() + ttl)
+  for n = 1, permits do redis.call('ZADD', holdersKey, expiry, permitName(holder, n)) end
+  keepKey(holdersKey, ttl)
+  return removed + permits
 end
 
 function replace(holder, successor, ttl)
-  for n = 1, countPermits(holder) do replaceMember(permitName(holder, n), permitName(successor, n), ttl) end
+  keepKey(holdersKey, ttl)
+  local expiry = integer(nowMillis() + ttl)
+  for n = 1, countPermits(holder) do
+    redis.call('ZADD', holdersKey, expiry, permitName(successor, n))
+    if successor ~= holder then redis.call('ZREM', holdersKey, permitName(holder, n)) end
+  end
 
   local slot = redis.call('ZSCORE', slotsKey, holder)
   if slot and successor ~= holder then
@@ -40,16 +82,19 @@ function replace(holder, successor, ttl)
   keepKey(slotsKey, ttl)
 end
 
-function evict(holder)
-  for n = 1, countPermits(holder) do evictMember(permitName(holder, n)) end
-  redis.call('ZREM', slotsKey, holder)
+local function permitsInUse()
+  return redis.call('ZCOUNT', holdersKey, integer(nowMillis() + 1), '+inf')
 end
 
 local function hasRoomFor(mode)
-  for _, member in ipairs(expiredHolders()) do evict(member) end
-
   local permits, limit = parseMode(mode)
-  return redis.call('ZCARD', holdersKey) + permits <= limit
+  return permitsInUse() + permits <= limit
+end
+
+local nextMemberExpiry = nextExpiry
+function nextExpiry()
+  local millisLeft, member = nextMemberExpiry()
+  return millisLeft, member and holderOf(member)
 end
 
 function listHolders()
@@ -83,7 +128,7 @@ function onGrant(mode)
 
   -- Slots are left behind when holdersKey expires, or when another library removes expired permits.
   if slot >= limit then
-    for _, holder in ipairs(redis.call('ZRANGE', slotsKey, '0', '-1')) do
+    for _, holder in ipairs(redis.call('ZRANGE', slotsKey, '0', integer(MAX_SLOTS_EXAMINED - 1))) do
       if not holds(holder) then redis.call('ZREM', slotsKey, holder) end
     end
     slot = tonumber(redis.call('ZSCORE', slotsKey, id) or lowestFreeSlot())

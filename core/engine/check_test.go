@@ -1,0 +1,125 @@
+//go:build go1.25
+
+package engine_test
+
+import (
+	"strconv"
+	"testing"
+	"time"
+
+	"github.com/redlatch/redlatch/core"
+	"github.com/redlatch/redlatch/internal/testkit/fake"
+	"github.com/redlatch/redlatch/internal/testkit/want"
+	"github.com/redlatch/redlatch/internal/tuning"
+	"github.com/redlatch/redlatch/observe"
+	"github.com/redlatch/redlatch/redlock"
+)
+
+func holdLeases(t *testing.T, count int, opts *core.Options, node *fake.Node) (leases []*core.Lease) {
+	eng := fake.NewEngine(t, opts, node)
+	for i := range count {
+		leases = append(leases, fake.Lock(t, redlock.NewMutex(eng, strconv.Itoa(i))))
+	}
+	return leases
+}
+
+func countEnded(leases []*core.Lease) (ended int) {
+	for _, lease := range leases {
+		if lease.Context().Err() != nil {
+			ended++
+		}
+	}
+	return ended
+}
+
+func TestLeasesAreCheckedInRotation(t *testing.T) {
+	fake.Run(t, func(t *testing.T) {
+		node := fake.NewNode()
+		holdLeases(t, 3*tuning.MaxChecksPerInterval, nil, node)
+		fake.Sleep(3500 * ms)
+
+		checked := map[string]bool{}
+		for _, c := range node.Calls("check") {
+			checked[c.ID()] = true
+		}
+		want.Equal(t, "checks", node.Count("check"), 3*tuning.MaxChecksPerInterval)
+		want.Equal(t, "leases checked", len(checked), 3*tuning.MaxChecksPerInterval)
+	})
+}
+
+func TestAllLeasesAreCheckedOnceOneIsLost(t *testing.T) {
+	fake.Run(t, func(t *testing.T) {
+		node := fake.NewNode()
+		leases := holdLeases(t, 500, nil, node)
+		node.On("check", fake.After(ms, fake.Refuse))
+		fake.Sleep(1100 * ms)
+		want.Equal(t, "leases lost", countEnded(leases), len(leases))
+	})
+}
+
+func TestSeveralLossesCauseOneCheckOfAllLeases(t *testing.T) {
+	fake.Run(t, func(t *testing.T) {
+		node := fake.NewNode()
+		leases := holdLeases(t, 500, nil, node)
+		node.On("check", fake.Refuse, fake.OK)
+		node.On("extend", fake.Refuse)
+		fake.Sleep(1100 * ms)
+		want.Equal(t, "leases lost", countEnded(leases), 1)
+
+		checks := node.Count("check")
+		want.ErrorIs(t, leases[499].Confirm(t.Context()), core.ErrLost)
+		fake.Sleep(100 * ms)
+		want.Equal(t, "further checks", node.Count("check")-checks, 0)
+	})
+}
+
+func TestBriefLeasesAreNotChecked(t *testing.T) {
+	fake.Run(t, func(t *testing.T) {
+		node := fake.NewNode()
+		m := newMutex(t, nil, node)
+		for range 5 {
+			lease := fake.Lock(t, m)
+			fake.Sleep(990 * ms)
+			want.NoError(t, lease.Release(t.Context()))
+		}
+		want.Equal(t, "checks", node.Count("check"), 0)
+	})
+}
+
+func TestChecksCanBeTurnedOff(t *testing.T) {
+	fake.Run(t, func(t *testing.T) {
+		node := fake.NewNode()
+		leases := holdLeases(t, 2, &core.Options{DisableLossChecks: true}, node)
+		node.On("extend", fake.Refuse)
+		fake.Sleep(5 * time.Second)
+		want.ErrorIs(t, leases[0].Confirm(t.Context()), core.ErrLost)
+		fake.Sleep(time.Second)
+		want.Equal(t, "checks", node.Count("check"), 0)
+	})
+}
+
+func TestHungNodeGetsOneCheckAtATimeAndDelaysNoOther(t *testing.T) {
+	fake.Run(t, func(t *testing.T) {
+		nodes := fake.NewNodes(3)
+		nodes[0].On("check", fake.Hang)
+		lease := fake.Lock(t, newMutex(t, &core.Options{Timeout: 2500 * ms}, nodes[0], nodes[1], nodes[2]))
+		fake.Sleep(5500 * ms)
+
+		want.Equal(t, "checks of the hung node", nodes[0].Millis("check"), []int{1000, 4000})
+		want.Equal(t, "checks of another", nodes[1].Millis("check"), []int{1000, 2000, 3000, 4000, 5000})
+		want.NoError(t, lease.Context().Err())
+	})
+}
+
+// A server that refuses writes still passes checks.
+func TestChecksDoNotHideWhyExtensionsFail(t *testing.T) {
+	fake.Run(t, func(t *testing.T) {
+		var events fake.Events
+		node := fake.NewNode()
+		node.On("extend", fake.Error("MISCONF Redis is unable to persist to disk."))
+		awaitEnd(t, fake.Lock(t, newMutex(t, &core.Options{Observer: events.Observe}, node)))
+
+		want.Equal(t, "checks", node.Count("check"), 29)
+		want.Equal(t, "NodeDown events", len(events.Of(observe.NodeDown)), 1)
+	})
+}

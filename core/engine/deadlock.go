@@ -1,0 +1,53 @@
+package engine
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/redlatch/redlatch/core"
+)
+
+// CheckDeadlock returns an error that wraps [core.ErrDeadlock] if the live leases that ctx carries leave no room for
+// r, so that Lock would wait for them. Lock checks that itself.
+//
+// If r is a read lock and ctx carries only read leases on it, CheckDeadlock returns nil. Lock still fails if a writer
+// is queued, because that writer is waiting for those leases.
+func (r *Resource) CheckDeadlock(ctx context.Context) error {
+	if own := r.leasesIn(ctx); !r.hasRoomBeside(own) {
+		return r.Wrap(deadlockError(own[0]))
+	}
+	return nil
+}
+
+// leasesIn returns the live leases that ctx carries on the same lock as r.
+func (r *Resource) leasesIn(ctx context.Context) (own []*lockLease) {
+	for _, backend := range core.LeaseBackends(ctx) {
+		if lease, ok := backend.(*lockLease); ok && r.SameLock(lease.held.resource) {
+			own = append(own, lease)
+		}
+	}
+	return own
+}
+
+// hasRoomBeside reports whether r can be acquired while the given leases on the same lock are held.
+func (r *Resource) hasRoomBeside(leases []*lockLease) bool {
+	// A reader has a Weight of 0, and shares the lock only with other readers.
+	heldWeight, readers := 0, 0
+	for _, lease := range leases {
+		weight := lease.held.resource.spec.Weight
+		heldWeight += weight
+		if weight == 0 {
+			readers++
+		}
+	}
+
+	if r.spec.Weight == 0 {
+		return heldWeight == 0
+	}
+	return readers == 0 && heldWeight+r.spec.Weight <= r.spec.Capacity
+}
+
+func deadlockError(own *lockLease) error {
+	return fmt.Errorf("%w: the context carries a lease on the same lock (token %d); "+
+		"release it first, or use WithoutLeases if another goroutine will", core.ErrDeadlock, own.token)
+}

@@ -1,0 +1,257 @@
+package engine
+
+import (
+	"container/list"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/redlatch/redlatch/core"
+	"github.com/redlatch/redlatch/core/internal/transport"
+	"github.com/redlatch/redlatch/internal/dispatch"
+	"github.com/redlatch/redlatch/internal/failure"
+	"github.com/redlatch/redlatch/internal/random"
+	"github.com/redlatch/redlatch/internal/tuning"
+	"github.com/redlatch/redlatch/internal/values"
+	"github.com/redlatch/redlatch/internal/workers"
+)
+
+// An Engine is a set of independent Redis nodes, together with what all locks on them share: batches,
+// subscriptions and options. It is safe for concurrent use.
+type Engine struct {
+	id     string // random; the client part of every acquisition's ID (see package ids)
+	opts   core.Options
+	timing timing
+	nodes  []*node
+
+	transport *transport.Group
+	notifier  *notifier
+	events    *dispatch.Queue
+
+	// Closing happens in two steps. First the work that users have started ends, and then the
+	// background work that it left behind.
+	userWork       workCounter     // API calls such as Lock, leases, and functions that run under a lease
+	backgroundWork workCounter     // subscriptions, and requests that may outlive their API call, such as releases
+	background     context.Context // canceled by Close once the user work has ended
+	stopBackground context.CancelFunc
+
+	mu         sync.Mutex
+	draining   atomic.Bool // Shutdown or Close has been called, so no new lease may start; set with mu held
+	closed     bool        // Close has been called
+	queues     map[queueKey]*localQueue
+	held       list.List   // of *heldLock; the one that was acquired or checked longest ago is first
+	checkTimer *time.Timer // pending while any lock is held
+	lastCheck  Instant     // when checkTimer was started
+
+	mayCheckAll atomic.Bool // checks are enabled, and no loss has been found in this interval
+}
+
+// New returns an engine for one Redis deployment, or for several independent ones. It does not
+// contact them. opts may be nil. Errors are as for redlatch.New.
+func New(opts *core.Options, nodes ...core.Scripter) (*Engine, error) {
+	e := &Engine{id: random.Hex(), queues: map[queueKey]*localQueue{}}
+	if err := e.configure(opts, nodes); err != nil {
+		return nil, fmt.Errorf("redlatch: %w", err)
+	}
+
+	e.background, e.stopBackground = context.WithCancel(context.Background())
+	e.events = dispatch.NewQueue(e.opts.Observer)
+	e.transport = transport.NewGroup(e.id, e.opts, e.events, workers.NewPool(e.background), nodes)
+	for i, n := range e.transport.Nodes() {
+		e.nodes = append(e.nodes, &node{Node: n, engine: e, index: i, scripter: nodes[i]})
+	}
+	e.notifier = newNotifier(e)
+	return e, nil
+}
+
+func (e *Engine) configure(opts *core.Options, nodes []core.Scripter) (err error) {
+	if opts == nil {
+		opts = &core.Options{}
+	}
+	if e.opts, err = withDefaults(*opts); err != nil {
+		return err
+	}
+	lockOpts := core.LockOptions{
+		Expiry: opts.Expiry, ExtensionCadence: opts.ExtensionCadence, MinValidity: opts.MinValidity,
+	}
+	if e.timing, err = defaultTiming.override(lockOpts, "Options", &e.opts); err != nil {
+		return err
+	}
+
+	if len(nodes) == 0 {
+		return invalidf("there are no nodes; pass at least one")
+	}
+	for i, scripter := range nodes {
+		if err := e.checkScripter(scripter, nodes[:i]); err != nil {
+			return invalidf("%w", &core.NodeError{Node: i, Err: err})
+		}
+	}
+	return nil
+}
+
+// checkScripter returns what is wrong with a node, as far as that is visible without contacting it.
+func (e *Engine) checkScripter(s core.Scripter, earlier []core.Scripter) error {
+	if values.IsNil(s) {
+		return errors.New("the Scripter is nil")
+	}
+	if i := slices.IndexFunc(earlier, func(other core.Scripter) bool { return values.Equal(s, other) }); i >= 0 {
+		return fmt.Errorf("it is the same Scripter as node %d", i)
+	}
+	if _, canWait := s.(core.ReplicaWaiter); e.opts.MinReplicas > 0 && !canWait {
+		return fmt.Errorf("%T cannot wait for replicas, which Options.MinReplicas requires", s)
+	}
+	if checker, ok := s.(core.Checker); ok {
+		return checker.Check()
+	}
+	return nil
+}
+
+// Shutdown refuses new leases, waits until the existing ones have ended, and then calls [Engine.Close]. It implements
+// the Shutdown method of redlatch.Provider, which has the details.
+func (e *Engine) Shutdown(ctx context.Context) error {
+	e.mu.Lock()
+	e.drainLocked()
+	e.mu.Unlock()
+
+	if !e.userWork.wait(ctx) {
+		return fmt.Errorf("redlatch: shutdown: locks are still in use: %w", failure.OfContext(ctx))
+	}
+	return e.Close()
+}
+
+// Close ends all waiting calls and all leases, and waits for their releases. It implements the Close method of
+// redlatch.Provider, which has the details.
+func (e *Engine) Close() error {
+	e.mu.Lock()
+	alreadyClosed := e.closed
+	e.closed = true
+	e.drainLocked()
+	e.mu.Unlock()
+	if alreadyClosed {
+		return nil
+	}
+
+	ctx, cancel := context.WithTimeout(context.Background(), e.opts.Timeout)
+	defer cancel()
+	err := e.closeHeldLocks()
+	e.userWork.wait(ctx)
+	e.stopBackground()
+	e.backgroundWork.wait(ctx)
+
+	flushCtx, cancelFlush := context.WithTimeout(context.Background(), e.opts.Timeout)
+	defer cancelFlush()
+	e.events.Flush(flushCtx)
+	return err
+}
+
+// drainLocked refuses new leases from now on, and ends the calls that are waiting for one.
+func (e *Engine) drainLocked() {
+	e.draining.Store(true)
+	for _, q := range e.queues {
+		q.failCallersLocked(errEngineClosed, func(*caller) bool { return true })
+	}
+}
+
+func (e *Engine) closeHeldLocks() error {
+	held := e.heldLocks()
+	errs := make([]error, len(held))
+	var wg sync.WaitGroup
+	for i, h := range held {
+		wg.Add(1)
+		go func() {
+			defer wg.Done()
+			errs[i] = h.close()
+		}()
+	}
+	wg.Wait()
+	return errors.Join(errs...)
+}
+
+// beginCall counts a call on r as user work, unless it cannot succeed. If it returns nil, the caller must call
+// r.engine.userWork.done.
+func (r *Resource) beginCall(ctx context.Context) error {
+	e := r.engine
+	if r.err != nil {
+		return r.err
+	}
+	if ctx.Err() != nil {
+		return failure.OfContext(ctx)
+	}
+	if err := e.transport.Err(); err != nil {
+		return err
+	}
+
+	e.userWork.add() // first, so that Close waits for any call that has not seen the flag
+	if e.draining.Load() {
+		e.userWork.done()
+		return errEngineClosed
+	}
+	return nil
+}
+
+// register adds h to the held locks, and returns false if the engine is closing.
+func (e *Engine) register(h *heldLock) bool {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if e.draining.Load() {
+		return false
+	}
+	h.element, h.registeredAt = e.held.PushBack(h), time.Now()
+	e.userWork.add()
+	if e.checkTimer == nil {
+		e.lastCheck = e.now()
+		e.checkTimer = time.AfterFunc(tuning.CheckInterval, e.checkHeldLocks)
+	}
+	return true
+}
+
+func (e *Engine) unregister(h *heldLock) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	e.held.Remove(h.element)
+}
+
+func (e *Engine) heldLocks() []*heldLock {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	held := make([]*heldLock, 0, e.held.Len())
+	for element := e.held.Front(); element != nil; element = element.Next() {
+		held = append(held, element.Value.(*heldLock))
+	}
+	return held
+}
+
+// checkHeldLocks runs periodically while locks are held. It checks the clocks, and some of the locks; see check.go.
+func (e *Engine) checkHeldLocks() {
+	e.mu.Lock()
+	now := e.now()
+	jumped := transport.WallClockJumped(e.lastCheck, now)
+	e.lastCheck = now
+	if e.held.Len() == 0 {
+		e.checkTimer = nil
+	} else {
+		e.checkTimer.Reset(tuning.CheckInterval)
+	}
+
+	var due []*heldLock
+	if !e.opts.DisableLossChecks {
+		due = e.takeLocksToCheckLocked(now)
+		e.mayCheckAll.Store(true)
+	}
+	e.mu.Unlock()
+
+	// Timers follow the monotonic clock, which stops while the machine is suspended, so they would fire too late
+	// after it resumes.
+	if jumped {
+		for _, h := range e.heldLocks() {
+			h.checkClocks()
+		}
+	}
+	for _, h := range due {
+		h.check()
+	}
+}

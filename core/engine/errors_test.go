@@ -1,0 +1,124 @@
+//go:build go1.25
+
+package engine_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/redlatch/redlatch/core"
+	"github.com/redlatch/redlatch/internal/testkit/fake"
+	"github.com/redlatch/redlatch/internal/testkit/want"
+	"github.com/redlatch/redlatch/observe"
+)
+
+type addressedNode struct{ *fake.Node }
+
+func (addressedNode) Addr() string { return "10.0.0.7:6379" }
+
+func TestErrorsOfLock(t *testing.T) {
+	const (
+		node0    = "node 0 (10.0.0.7:6379): "
+		location = " script: 0123456789abcdef0123456789abcdef01234567, on @user_script:999."
+		keys     = `["m" "m{m}:redlatch:state" "m{m}:redlatch:queue" "m{m}:redlatch:waiters" "m{m}:redlatch:tombstones"]`
+	)
+	sentinels := []error{
+		core.ErrNotAcquired, core.ErrInvalid, core.ErrClosed, core.ErrTimeout, core.ErrLost, context.DeadlineExceeded,
+	}
+
+	for name, tt := range map[string]struct {
+		reply   fake.Handler
+		timeout time.Duration
+		message string
+		wraps   []error
+		reason  observe.Reason
+	}{
+		"context had ended": {
+			grant, 0, "context deadline exceeded", []error{context.DeadlineExceeded}, observe.Canceled,
+		},
+		"held until the context ends": {
+			fake.Queue(1), time.Second, "context deadline exceeded after 1s: held or awaited by another client",
+			[]error{core.ErrNotAcquired, context.DeadlineExceeded}, observe.Contended,
+		},
+		"no reply before the context ends": {
+			fake.Hang, time.Second, "context deadline exceeded after 1s: " + node0 + "no reply within 1s",
+			[]error{core.ErrTimeout, context.DeadlineExceeded}, observe.Outage,
+		},
+		"no reply": {
+			fake.Hang, time.Minute, node0 + "no reply within 3s", []error{core.ErrTimeout}, observe.Outage,
+		},
+		"the Redis client times out": {
+			fake.Reply(fmt.Errorf("read: %w", context.DeadlineExceeded)), time.Minute,
+			node0 + "no reply: read: context deadline exceeded", []error{core.ErrTimeout}, observe.Outage,
+		},
+		"closed Redis client": {
+			fake.Reply(core.ErrClosed), time.Minute, node0 + "closed", []error{core.ErrClosed}, observe.Outage,
+		},
+		"error in a script": {
+			fake.Error("OOM command not allowed" + location), time.Minute,
+			node0 + "OOM command not allowed", nil, observe.Outage,
+		},
+		"wrong type": {
+			fake.Error("WRONGTYPE wrong kind"), time.Minute,
+			node0 + "WRONGTYPE wrong kind (another program or another kind of lock uses one of the keys " + keys + ")",
+			nil, observe.Outage,
+		},
+		"denied": {
+			fake.Error("NOPERM denied" + location), time.Minute,
+			node0 + "NOPERM denied (the call needs the commands EVAL, EVALSHA and the keys " + keys +
+				"; see docs/running.md)",
+			nil, observe.Outage,
+		},
+		"lock in use with a different RestartGuard": {
+			fake.Error("GUARDMISMATCH in use"), time.Minute,
+			node0 + "invalid configuration: GUARDMISMATCH in use", []error{core.ErrInvalid}, observe.Invalid,
+		},
+	} {
+		fake.Subtest(t, name, func(t *testing.T) {
+			var events fake.Events
+			node := fake.NewNode()
+			node.On("acquire", tt.reply)
+			m := newMutex(t, &core.Options{Observer: events.Observe}, addressedNode{node})
+			_, err := m.Lock(fake.Timeout(t, tt.timeout))
+
+			want.Equal(t, "message", fmt.Sprint(err), `redlatch: mutex "m": `+tt.message)
+			for _, sentinel := range sentinels {
+				want.Equal(t, "wraps "+sentinel.Error(), errors.Is(err, sentinel), slices.Contains(tt.wraps, sentinel))
+			}
+			namesNode := strings.Contains(tt.message, node0)
+			want.Equal(t, "wraps a NodeError", errors.As(err, new(*core.NodeError)), namesNode)
+			want.Equal(t, "events", events.Summary(observe.NotAcquired), []string{"not acquired: " + string(tt.reason)})
+		})
+	}
+}
+
+func TestDeniedCommandIsNamed(t *testing.T) {
+	fake.Run(t, func(t *testing.T) {
+		node := fake.NewNode()
+		// The reply names only a line of the script. Line 7 of lua/publish.lua calls PUBLISH.
+		node.On("publish", fake.Error("ERR The user executing the script can't run this command script: "+
+			strings.Repeat("0", 40)+", on @user_script:7."))
+		err := resourceOf(newMutex(t, nil, node)).RequestRelease(t.Context(), strings.Repeat("0", 32))
+		want.ErrorContains(t, err, "the call needs the commands EVAL, EVALSHA, PUBLISH and")
+	})
+}
+
+func TestNodeErrorTemporary(t *testing.T) {
+	for err, temporary := range map[error]bool{
+		io.EOF:                          true,
+		core.ErrTimeout:                 true,
+		errors.New("LOADING the data"):  true,
+		errors.New("WRONGPASS invalid"): false,
+		errors.New("WRONGTYPE of key"):  false,
+		core.ErrClosed:                  false,
+		core.ErrInvalid:                 false,
+	} {
+		want.Equal(t, "Temporary for "+err.Error(), (&core.NodeError{Err: err}).Temporary(), temporary)
+	}
+}

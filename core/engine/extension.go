@@ -1,0 +1,176 @@
+package engine
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/redlatch/redlatch/core/internal/transport"
+	"github.com/redlatch/redlatch/internal/backoff"
+	"github.com/redlatch/redlatch/internal/tuning"
+	"github.com/redlatch/redlatch/observe"
+)
+
+// An ExtendRequest holds the arguments of [Acquisition.Extend]. A [Grant] passes it on unchanged.
+type ExtendRequest struct {
+	ttl        time.Duration // 0 only checks that the lock is still held
+	token      int64         // the nodes must have at least this token
+	version    int64         // of the latest Lease.Extend, or 0 if there was none; see lua/setttl.lua
+	mayShorten bool          // the request is that Lease.Extend, so ttl may be less than what is left
+
+	retryUntil  time.Time // a node that fails is retried until then; zero for no retries
+	isAutomatic bool      // no caller is waiting, so retryUntil replaces Options.Timeout, and any failure is retried
+}
+
+// StoreToken makes sure that each node that has granted the lock has at least the given token.
+func (a *Acquisition) StoreToken(token int64) <-chan Reply {
+	return a.Extend(a.ctx, ExtendRequest{ttl: a.resource.timing.ttl, token: token})
+}
+
+// Extend renews the lock on each node that still has it.
+//
+// A node that fails may be retried, and sends no reply if ctx ends meanwhile. The caller must end ctx when it has
+// seen enough replies.
+func (a *Acquisition) Extend(ctx context.Context, req ExtendRequest) <-chan Reply {
+	a.mu.Lock()
+	a.longestTTL = max(a.longestTTL, req.ttl)
+	if req.mayShorten {
+		a.fixedUntil = time.Now().Add(req.ttl)
+	}
+	a.mu.Unlock()
+
+	call := a.newExtendCall(req)
+	if req.isAutomatic {
+		// The lease is at risk once half its remaining time has passed, unless other nodes have confirmed it.
+		halfway := time.Now().Add(time.Until(req.retryUntil) / 2)
+		call.IsUrgent = func() bool { return ctx.Err() == nil && time.Now().After(halfway) }
+		call.Deadline = req.retryUntil
+	}
+
+	replies := make(chan Reply, len(a.nodes))
+	for _, n := range a.resource.nodes {
+		e := &extension{acquisition: a, node: n, request: req, call: call, retryCtx: ctx, replies: replies}
+		e.call.Done = e.completed
+		e.send()
+	}
+	return replies
+}
+
+// newExtendCall returns a call of lua/check.lua, lua/extend.lua or lua/setttl.lua.
+func (a *Acquisition) newExtendCall(req ExtendRequest) transport.Call {
+	r := a.resource
+	call := transport.Call{Ctx: a.ctx, Replicate: true}
+	if req.ttl == 0 {
+		call.Script, call.Keys, call.Args = r.spec.Kind.check, r.keys[:1:1], []string{a.id}
+		return call
+	}
+
+	ttl, stateTTL := transport.FormatMillis(req.ttl), transport.FormatMillis(req.ttl+r.engine.opts.TokenRetention)
+	call.Script, call.Keys = r.spec.Kind.extend, r.heldKeys()
+	call.Args = []string{a.id, ttl, stateTTL, transport.FormatInt(req.token)}
+	if req.version != 0 {
+		call.Script, call.Args = r.spec.Kind.setTTL, append(call.Args, transport.FormatInt(req.version))
+	}
+	if req.mayShorten {
+		call.Args = append(call.Args, "1")
+	}
+	return call
+}
+
+// heldKeys returns the keys that exist for as long as the lock is held; see lua/held.lua.
+func (r *Resource) heldKeys() []string {
+	hasState := r.spec.Fenced || r.timing.isFixed() || r.engine.opts.RestartGuard != 0 || r.spec.ExtraKey != ""
+	if !hasState {
+		return r.keys[:1:1]
+	}
+	return slices.Concat(r.keys[:2], r.keys[numCommonKeys:])
+}
+
+// An extension is the part of Extend that concerns one node.
+type extension struct {
+	acquisition *Acquisition
+	node        *node
+	request     ExtendRequest
+	call        transport.Call
+	retryCtx    context.Context
+	replies     chan<- Reply
+	failures    int
+}
+
+func (e *extension) send() {
+	if e.request.isAutomatic {
+		e.node.Send(transport.RenewalLane, &e.call)
+	} else {
+		e.node.Send(transport.ExtensionLane, &e.call)
+	}
+}
+
+func (e *extension) completed(r transport.Result) {
+	a := e.acquisition
+	reply := e.node.decode(r)
+	if reply.Status == revoked {
+		reply.Status = Refused
+		if holder := a.holder.Load(); holder != nil {
+			holder.handleRevocation()
+		}
+	}
+	if reply.Status == Failed && e.failures == 0 && a.ctx.Err() == nil {
+		a.Emit(observe.ExtensionFailed, reply)
+	}
+
+	isLatestCall := e.request.version != 0 && e.retryCtx.Err() == nil
+	if reply.Status == OK && isLatestCall {
+		a.lengthenFixedTTL(reply.SentAt.Monotonic.Add(e.request.ttl))
+	}
+
+	if !e.shouldRetry(reply) {
+		e.replies <- reply
+		return
+	}
+
+	// Retry more often as the time runs out, since the node may come back just in time.
+	timeLeft := max(time.Until(e.request.retryUntil), 4*tuning.MinBackoff)
+	delay := min(backoff.Delay(0, e.failures), timeLeft/4)
+	e.failures++
+	time.AfterFunc(delay, func() {
+		if e.retryCtx.Err() == nil {
+			e.send()
+		}
+	})
+}
+
+// lengthenFixedTTL records that a node keeps the lock until the given time, so that a repair does too. That is later
+// than Extend expected if the request had to be sent again, or is for a minimum hold time.
+func (a *Acquisition) lengthenFixedTTL(until time.Time) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if until.After(a.fixedUntil) {
+		a.fixedUntil = until
+	}
+}
+
+func (e *extension) shouldRetry(reply Reply) bool {
+	switch {
+	case reply.Status != Failed:
+		return false
+	case e.request.isAutomatic: // retryCtx ends with the lease
+		return true
+	default:
+		leaseIsLive := e.acquisition.ctx.Err() == nil
+		return leaseIsLive && reply.Err.Temporary() && time.Now().Before(e.request.retryUntil)
+	}
+}
+
+// WakeFirstWaiter tells the first waiter on each node that the lock's TTL has been shortened, because waiters time
+// their polls by it. It does not block, and a failure costs the waiter one poll.
+//
+// The script that sets the TTL cannot do this itself, since it may not name the queue's keys; see lua/held.lua.
+func (r *Resource) WakeFirstWaiter() {
+	for _, n := range r.nodes {
+		r.engine.backgroundWork.add()
+		n.Send(transport.RequestLane, &transport.Call{
+			Ctx: context.Background(), Script: r.spec.Kind.wake, Keys: r.keys, Args: []string{""},
+			Done: func(transport.Result) { r.engine.backgroundWork.done() },
+		})
+	}
+}

@@ -1,0 +1,113 @@
+package engine
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/redlatch/redlatch/internal/tuning"
+)
+
+// TryAcquire is like TryLock, but starts no lease and emits no events. Nothing extends the lock, and the
+// caller must call [Acquisition.Release] or [Acquisition.Stop].
+func (r *Resource) TryAcquire(ctx context.Context) (Acquired, error) {
+	if err := r.beginCall(ctx); err != nil {
+		return Acquired{}, r.Wrap(err)
+	}
+	defer r.engine.userWork.done()
+
+	acquired, err := r.tryAcquire(ctx, time.Now())
+	if err != nil {
+		return Acquired{}, r.Wrap(err)
+	}
+	return acquired, nil
+}
+
+// Acquire is like [Resource.TryAcquire], but waits as Lock does. The lock must have a fixed TTL, so that it is
+// never passed on within the process.
+//
+// While the call waits, giveUp receives each refusal that [Spec].ReadHolder returns. If it returns true, the call
+// fails with that refusal. It must not block or use the engine, and is not called after Acquire has returned.
+func (r *Resource) Acquire(ctx context.Context, giveUp func(refusal error) bool) (Acquired, error) {
+	if err := r.beginCall(ctx); err != nil {
+		return Acquired{}, r.Wrap(err)
+	}
+	defer r.engine.userWork.done()
+
+	c := &caller{resource: r, ctx: ctx, start: time.Now(), leaseless: &leaselessCall{giveUp: giveUp}}
+	if _, err := r.wait(c); err != nil {
+		return Acquired{}, r.Wrap(err)
+	}
+	return c.leaseless.acquired, nil
+}
+
+// A leaselessCall is the part of a caller that only Acquire uses.
+type leaselessCall struct {
+	giveUp   func(refusal error) bool // called with Engine.mu held
+	acquired Acquired                 // set before the caller receives its outcome
+}
+
+// readHolderLocked finds out who holds the lock, and ends the calls that must not wait for that holder. One read
+// serves the whole queue. It runs in the background, so that it never makes a delegate miss its turn.
+func (q *localQueue) readHolderLocked() {
+	r := q.resource
+	if r.spec.ReadHolder == nil || q.readingHolder || q.callers.Len() == 0 {
+		return
+	}
+
+	q.readingHolder = true
+	r.engine.backgroundWork.add()
+	go func() {
+		defer r.engine.backgroundWork.done()
+		refusal := r.spec.ReadHolder(r.engine.background, r)
+
+		r.engine.mu.Lock()
+		defer r.engine.mu.Unlock()
+		q.readingHolder = false
+		if refusal != nil {
+			q.failCallersLocked(refusal, func(c *caller) bool { return c.leaseless != nil && c.leaseless.giveUp(refusal) })
+		}
+	}()
+}
+
+// AwaitSlowNodes waits, for at most [Resource.Grace], until the rest of the nodes grant a lock that a majority has
+// granted. It is for locks that are not repaired later. A node may not have replied yet, or may have queued the
+// acquisition because the previous holder's release was still in flight.
+func (a *Acquisition) AwaitSlowNodes(ctx context.Context) {
+	r := a.resource
+	ctx, cancel := context.WithTimeout(ctx, min(r.Grace(), r.timing.ttl/4)) // a short TTL must not run out meanwhile
+	defer cancel()
+
+	for {
+		inFlight, queued := a.undecidedNodes()
+		isDecided := func(node int) bool { return !slices.Contains(inFlight, node) && !slices.Contains(queued, node) }
+
+		select {
+		case <-a.wakeup:
+		case <-time.After(tuning.MinBackoff):
+		case <-r.GraceOver(isDecided): // at once, if all nodes have decided
+			return
+		case <-ctx.Done():
+			return
+		}
+
+		if _, queued := a.undecidedNodes(); len(queued) > 0 {
+			a.Acquire(AcquireRequest{Wait: true, Nodes: queued})
+		}
+	}
+}
+
+// undecidedNodes returns the indexes of the nodes that have yet to reply to Acquire, and of the others that have
+// queued the acquisition.
+func (a *Acquisition) undecidedNodes() (inFlight, queued []int) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	for i, state := range a.nodes {
+		if state.inFlight > 0 {
+			inFlight = append(inFlight, i)
+		} else if state.status == Queued {
+			queued = append(queued, i)
+		}
+	}
+	return inFlight, queued
+}

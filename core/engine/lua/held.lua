@@ -1,0 +1,22 @@
+-- held.lua: the start of the scripts that check or extend a lease. Unless id is a holder, it ends the script with
+-- REFUSED or REVOKED, so none of them ever adds a holder.
+--
+-- While a slot is being migrated, Redis Cluster rejects a call that names a missing key. So the client passes
+-- only the keys that exist while the lock is held: never the queue's, and stateKey only if the lease needs it.
+
+if not holds(id) then
+  if holds(REVOKED_FROM .. id) then return REVOKED end
+  requirePrimary()
+  return REFUSED
+end
+
+-- Makes sure that the node has the holder's fencing token, and keeps stateKey for at least stateTTL ms.
+local function keepState(token, stateTTL)
+  if token > tonumber(redis.call('HGET', stateKey, 'token') or 0) then
+    redis.call('HSET', stateKey, 'token', integer(token))
+  end
+
+  -- Tokens follow the clock, in microseconds. The key must outlive the moment at which the clock overtakes the token.
+  local tokenLeadMillis = math.max(0, math.ceil((token - now()) / 1000))
+  keepKey(stateKey, stateTTL + tokenLeadMillis)
+end

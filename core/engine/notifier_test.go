@@ -1,0 +1,223 @@
+//go:build go1.25
+
+package engine_test
+
+import (
+	"testing"
+	"time"
+
+	"github.com/redlatch/redlatch/core"
+	"github.com/redlatch/redlatch/internal/testkit/fake"
+	"github.com/redlatch/redlatch/internal/testkit/want"
+	"github.com/redlatch/redlatch/internal/tuning"
+	"github.com/redlatch/redlatch/observe"
+)
+
+// startWaiter starts a call of Lock that the node keeps in its queue.
+func startWaiter(t *testing.T, opts *core.Options, node *fake.Node) *fake.Pending {
+	node.On("acquire", fake.Queue(1))
+	return fake.Go(t.Context(), newMutex(t, opts, node).Lock)
+}
+
+// rarePolls returns options with which a subscribed waiter retries only if it is woken.
+func rarePolls(events *fake.Events) *core.Options {
+	return &core.Options{MinBusyWait: time.Hour, Observer: events.Observe}
+}
+
+func TestWakeUpMakesTheWaiterRetry(t *testing.T) {
+	fake.Run(t, func(t *testing.T) {
+		var events fake.Events
+		node := fake.NewNode()
+		waiter := startWaiter(t, rarePolls(&events), node)
+		want.Equal(t, "attempts before and after subscribing", node.Count("acquire"), 2)
+
+		node.On("acquire", grant)
+		node.Publish("wake another-id")
+		want.Equal(t, "woken by another's message", waiter.Done(), false)
+		node.Publish("wake " + node.Last("acquire").ID())
+		want.Equal(t, "woken", waiter.Done(), true)
+		want.Equal(t, "events", events.Summary(observe.Notified), []string{"notified"})
+	})
+}
+
+func TestWakeUpDuringAnAttemptIsNotLost(t *testing.T) {
+	fake.Run(t, func(t *testing.T) {
+		node := fake.NewNode()
+		waiter := startWaiter(t, rarePolls(new(fake.Events)), node)
+		wake := "wake " + node.Last("acquire").ID()
+
+		node.On("acquire", func(c fake.Call) any {
+			node.Publish(wake)
+			return fake.Queue(1)(c)
+		}, grant)
+		node.Publish(wake)
+		want.Equal(t, "acquired", waiter.Done(), true)
+	})
+}
+
+func TestWaiterPollsOftenOnlyWithoutASubscription(t *testing.T) {
+	fake.Run(t, func(t *testing.T) {
+		subscribed, refused := fake.NewNode(), fake.NewNode()
+		refused.On("subscribe", fake.NoAuth)
+		startWaiter(t, nil, subscribed)
+		startWaiter(t, nil, refused)
+
+		fake.Sleep(450 * ms)
+		want.Equal(t, "attempts with a subscription", subscribed.Millis("acquire"), []int{0, 0, 405})
+		want.Equal(t, "attempts without", refused.Millis("acquire"), []int{0, 100, 200, 300, 400})
+	})
+}
+
+func TestSubscriptionIsOpenOnlyWhileNeeded(t *testing.T) {
+	fake.Run(t, func(t *testing.T) {
+		var events fake.Events
+		node := fake.NewNode()
+		m := newMutex(t, &core.Options{Observer: events.Observe}, node)
+		fake.Lock(t, m)
+		want.Equal(t, "subscriptions before any wait", node.Count("subscribe"), 0)
+
+		for round := range 2 {
+			node.On("acquire", fake.Queue(1), grant)
+			fake.Lock(t, m)
+			fake.Sleep(tuning.SubscriptionIdleTimeout - ms)
+			want.Equal(t, "subscribers", node.Publish(""), 1)
+			fake.Sleep(ms)
+			want.Equal(t, "subscribers when idle", node.Publish(""), 0)
+			want.Equal(t, "subscriptions", node.Count("subscribe"), round+1)
+		}
+		want.Equal(t, "heartbeats while idle", node.Count("publish"), 0)
+		want.Equal(t, "error", events.Of(observe.Unsubscribed)[0].Err, nil)
+	})
+}
+
+func TestHeartbeatKeepsAQuietSubscription(t *testing.T) {
+	fake.Run(t, func(t *testing.T) {
+		node := fake.NewNode()
+		startWaiter(t, &core.Options{KeyPrefix: "app:"}, node)
+		fake.Sleep(13 * time.Second)
+
+		want.Equal(t, "heartbeats", node.Millis("publish"), []int{4000, 8000, 12000})
+		want.Equal(t, "subscriptions", node.Count("subscribe"), 1)
+		channel := node.Last("subscribe").Keys[0]
+		want.Equal(t, "heartbeat", node.Last("publish").Args, []string{channel, "heartbeat"})
+		want.Equal(t, "channel", channel, "app:redlatch:"+node.Last("acquire").ID()[:16])
+	})
+}
+
+func TestSilentSubscriptionIsReplaced(t *testing.T) {
+	fake.Run(t, func(t *testing.T) {
+		var events fake.Events
+		node := fake.NewNode()
+		startWaiter(t, rarePolls(&events), node)
+		node.DropSubscriptions()
+		fake.Sleep(7 * time.Second)
+
+		want.Equal(t, "subscriptions", node.Millis("subscribe"), []int{0, 6010})
+		want.Equal(t, "attempts", node.Millis("acquire"), []int{0, 0, 6000, 6010})
+		want.Equal(t, "events", events.Summary(observe.Subscribed, observe.Unsubscribed),
+			[]string{"subscribed", "unsubscribed", "subscribed"})
+		want.ErrorContains(t, events.Of(observe.Unsubscribed)[0].Err, "heartbeat")
+	})
+}
+
+func TestWaiterPollsOftenIfPublishingIsDenied(t *testing.T) {
+	fake.Run(t, func(t *testing.T) {
+		node := fake.NewNode()
+		node.On("publish", fake.Error("NOPERM no permissions to access the channel"))
+		startWaiter(t, rarePolls(new(fake.Events)), node)
+		fake.Sleep(4250 * ms)
+		want.Equal(t, "attempts", node.Millis("acquire"), []int{0, 0, 4000, 4100, 4200})
+	})
+}
+
+func TestFailedSubscriptionIsRetriedWithBackoff(t *testing.T) {
+	fake.Run(t, func(t *testing.T) {
+		var events fake.Events
+		node := fake.NewNode()
+		node.On("subscribe", fake.Unreachable, func(fake.Call) any { panic("boom") }, fake.Disconnect, fake.OK)
+		startWaiter(t, rarePolls(&events), node)
+		fake.Sleep(time.Second)
+
+		want.Equal(t, "subscriptions", node.Millis("subscribe"), []int{0, 10, 30, 70})
+		want.Equal(t, "events", events.Summary(observe.Subscribed, observe.Unsubscribed),
+			[]string{"unsubscribed", "subscribed"})
+	})
+}
+
+func TestHolderReceivesReleaseRequest(t *testing.T) {
+	fake.Run(t, func(t *testing.T) {
+		var events fake.Events
+		node := fake.NewNode()
+		m := newMutex(t, &core.Options{Observer: events.Observe}, node)
+		lease := fake.Lock(t, m)
+		requested := lease.ReleaseRequested()
+		fake.Sleep(time.Minute)
+		want.Equal(t, "requested", fake.IsClosed(requested), false)
+
+		id := node.Last("acquire").ID()
+		want.NoError(t, resourceOf(m).RequestRelease(t.Context(), "another library's ID", id, id))
+		want.Equal(t, "requested", fake.IsClosed(requested), true)
+		want.Equal(t, "events", events.Summary(observe.ReleaseRequested), []string{"release requested"})
+		want.Equal(t, "arguments", len(node.Last("publish").Args), 4)
+		want.Equal(t, "channel", node.Last("publish").Arg(1), node.Last("subscribe").Keys[0])
+
+		want.NoError(t, lease.Release(t.Context()))
+		fake.Sleep(tuning.SubscriptionIdleTimeout)
+		want.Equal(t, "subscribers after the release", node.Publish(""), 0)
+	})
+}
+
+func TestListeningHolderLearnsOfRevocationAtOnce(t *testing.T) {
+	fake.Run(t, func(t *testing.T) {
+		node := fake.NewNode()
+		m := newMutex(t, nil, node)
+		lease := fake.Lock(t, m)
+		lease.ReleaseRequested()
+		fake.Sleep(0)
+
+		node.On("extend", fake.Revoked)
+		want.NoError(t, resourceOf(m).RequestCheck(t.Context(), node.Last("acquire").ID()))
+		want.Equal(t, "end of the lease", awaitEnd(t, lease), 0)
+		want.ErrorIs(t, cause(lease), core.ErrRevoked)
+	})
+}
+
+func TestRefusedSubscriptionIsRetriedOnceAMinute(t *testing.T) {
+	for _, reply := range []string{"NOPERM no permissions to access the channel", "ERR unknown command 'subscribe'"} {
+		fake.Subtest(t, reply, func(t *testing.T) {
+			node := fake.NewNode()
+			node.On("subscribe", fake.Error(reply))
+			startWaiter(t, nil, node)
+			fake.Sleep(150 * time.Second)
+			want.Equal(t, "subscriptions", node.Millis("subscribe"), []int{0, 60000, 120000})
+		})
+	}
+}
+
+func TestClosedSubscriptionsCountAsRefusedOnlyIfTheNodeWorks(t *testing.T) {
+	fake.Run(t, func(t *testing.T) {
+		proxy, dead := fake.NewNode(), fake.NewNode()
+		for _, node := range []*fake.Node{proxy, dead} {
+			node.On("subscribe", fake.Disconnect)
+			startWaiter(t, nil, node)
+		}
+		dead.On("acquire", fake.Unreachable)
+
+		fake.Sleep(time.Minute)
+		want.Equal(t, "tries on the proxy", proxy.Count("subscribe"), 1+tuning.MaxSubscriptionFailures)
+		want.Equal(t, "tries on the dead node", dead.Count("subscribe"), 66)
+	})
+}
+
+func TestRefusedHeartbeatIsRetriedOnceAMinute(t *testing.T) {
+	fake.Run(t, func(t *testing.T) {
+		var events fake.Events
+		node := fake.NewNode()
+		node.On("publish", fake.Error("ERR Unknown Redis command called from script"))
+		fake.Lock(t, newMutex(t, rarePolls(&events), node)).ReleaseRequested() // unlike a waiter, it never stops listening
+		fake.Sleep(100 * time.Second)
+
+		want.Equal(t, "heartbeats", node.Millis("publish"), []int{4000, 66000})
+		want.Equal(t, "events", events.Summary(observe.NodeDown, observe.Unsubscribed), []string{"unsubscribed"})
+	})
+}

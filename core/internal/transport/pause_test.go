@@ -1,0 +1,69 @@
+//go:build go1.25
+
+package transport_test
+
+import (
+	"testing"
+	"time"
+
+	"github.com/redlatch/redlatch/core"
+	"github.com/redlatch/redlatch/internal/testkit/fake"
+	"github.com/redlatch/redlatch/internal/testkit/want"
+	"github.com/redlatch/redlatch/observe"
+)
+
+// Timers are never late in virtual time. These tests step the wall clock instead, which makes them seem so.
+
+// pauseAfter makes the process seem to pause for 4 s, once d has passed.
+func pauseAfter(d time.Duration, server *fake.Node) {
+	time.AfterFunc(d, func() { server.StepWallClock(4 * time.Second) })
+}
+
+func TestPauseDoesNotCountTowardTheTimeout(t *testing.T) {
+	for name, firstCopy := range map[string]fake.Handler{
+		"client honors the context":  fake.Hang,
+		"client ignores the context": fake.After(time.Hour, fake.OK),
+		"client gives up by itself":  fake.After(100*ms, fake.Error("pool timeout")),
+	} {
+		fake.Subtest(t, name, func(t *testing.T) {
+			var events fake.Events
+			server := fake.NewNode()
+			server.On("work", firstCopy, fake.After(ms, fake.OK))
+			pauseAfter(ms, server)
+
+			result := call(t, newNode(t, &core.Options{Timeout: 150 * ms, Observer: events.Observe}, server))
+			want.NoError(t, result.Err)
+			want.Equal(t, "StrayCopy", result.StrayCopy, true)
+			want.Equal(t, "events", events.Summary(observe.NodeDown), nil)
+		})
+	}
+}
+
+func TestPauseDoesNotCountTowardTheRoundTrip(t *testing.T) {
+	fake.Run(t, func(t *testing.T) {
+		server := fake.NewNode()
+		group := newGroup(t, nil, server)
+		node := group.Nodes()[0]
+		server.On("work", fake.After(100*ms, fake.OK))
+		pauseAfter(ms, server)
+
+		want.Equal(t, "pause", group.PausedSince(call(t, node).SentAt), 4100*ms)
+		want.Equal(t, "round trip", node.RoundTrip(), 0)
+
+		want.Equal(t, "pause during the next call", group.PausedSince(call(t, node).SentAt), 0)
+		want.Equal(t, "round trip", node.RoundTrip(), 100*ms)
+	})
+}
+
+func TestCallTimesOutInAProcessThatKeepsPausing(t *testing.T) {
+	fake.Run(t, func(t *testing.T) {
+		server := fake.NewNode()
+		server.On("work", fake.Hang)
+		for i := range 20 {
+			pauseAfter(time.Duration(i)*time.Second+ms, server)
+		}
+
+		want.ErrorIs(t, callErr(t, newNode(t, nil, server)), core.ErrTimeout)
+		want.Equal(t, "time taken", fake.Now(), 6*time.Second)
+	})
+}

@@ -1,0 +1,101 @@
+//go:build go1.25
+
+package redlatch_test
+
+import (
+	"context"
+	"errors"
+	"testing"
+	"time"
+
+	"github.com/redlatch/redlatch"
+	"github.com/redlatch/redlatch/admin"
+	"github.com/redlatch/redlatch/election"
+	"github.com/redlatch/redlatch/internal/testkit/fake"
+	"github.com/redlatch/redlatch/internal/testkit/want"
+)
+
+const reservedName = "m{m}:redlatch:state"
+
+var badTTL = redlatch.LockOptions{TTL: -1}
+
+// A forbiddenNode fails the test if anything is sent to it.
+type forbiddenNode struct{ t *testing.T }
+
+func (n forbiddenNode) Eval(_ context.Context, _ string, keys, _ []string) (any, error) {
+	n.t.Errorf("a script was sent for the keys %q", keys)
+	return nil, errors.New("NOPERM nothing should be sent")
+}
+
+func (n forbiddenNode) EvalSha(ctx context.Context, _ string, keys, args []string) (any, error) {
+	return n.Eval(ctx, "", keys, args)
+}
+
+func newForbiddenProvider(t *testing.T) *redlatch.Provider {
+	locks, err := redlatch.New(nil, forbiddenNode{t})
+	want.NoError(t, err)
+	t.Cleanup(func() { locks.Close() })
+	return locks
+}
+
+func errorOf[T any](_ T, err error) error { return err }
+
+func TestEveryOperationOnAnInvalidLockFails(t *testing.T) {
+	fake.Run(t, func(t *testing.T) {
+		ctx, locks := t.Context(), newForbiddenProvider(t)
+		m, goodTTL := locks.Mutex("m"), redlatch.LockOptions{TTL: time.Second}
+		work := func(context.Context) error { panic("the function was called") }
+
+		for message, invalid := range map[string]redlatch.Locker{
+			`mutex "m{m}:redlatch:state"`:     locks.Mutex(reservedName).With(goodTTL),
+			`rw "m{m}:redlatch:state"`:        locks.RWMutex(reservedName).RLocker(),
+			`semaphore "m{m}:redlatch:state"`: locks.Semaphore(reservedName, 1).Locker(),
+			"TTL is -1ns":                     m.With(badTTL).With(goodTTL),
+			"Expiry is 1ns":                   locks.RWMutex("m").With(redlatch.LockOptions{Expiry: 1}).RLocker(),
+			"the limit is 0":                  locks.Semaphore("s", 0).With(goodTTL).LockerN(1),
+			"cannot acquire 2 permits":        locks.Semaphore("s", 1).LockerN(2),
+			"the time to wait is -1ns":        redlatch.Within(m, -1),
+			"the hold time is 0s":             redlatch.HoldAtLeast(m, 0),
+			"at most 8760h":                   redlatch.HoldAtMost(m, 9000*time.Hour),
+			"the Locker is nil":               redlatch.WaitForReady(nil),
+		} {
+			wrapped := redlatch.WaitForReady(redlatch.Within(redlatch.HoldAtLeast(invalid, time.Second), time.Second))
+			for _, l := range []redlatch.Locker{invalid, wrapped} {
+				for _, err := range []error{
+					errorOf(l.Lock(ctx)),
+					errorOf(l.TryLock(ctx)),
+					redlatch.Do(ctx, l, work),
+					errorOf(redlatch.LockAll(ctx, locks.Mutex("a"), l)),
+					election.Run(ctx, l, work),
+					errorOf(admin.Inspect(ctx, l)),
+				} {
+					want.ErrorIs(t, err, redlatch.ErrInvalid)
+					want.ErrorContains(t, err, message)
+				}
+			}
+		}
+	})
+}
+
+func TestInvalidSemaphoreCannotBeCounted(t *testing.T) {
+	locks := newForbiddenProvider(t)
+	for _, s := range []*redlatch.Semaphore{
+		locks.Semaphore("s", 0), locks.Semaphore(reservedName, 1), locks.Semaphore("s", 1).With(badTTL),
+	} {
+		want.ErrorIs(t, errorOf(s.Available(t.Context())), redlatch.ErrInvalid)
+	}
+}
+
+func TestOwnedLockWithAReservedNameIsInvalid(t *testing.T) {
+	ctx, lock := t.Context(), newForbiddenProvider(t).OwnedLock(reservedName)
+	for _, err := range []error{
+		errorOf(lock.Acquire(ctx, "ada", time.Minute, nil)),
+		errorOf(lock.TryAcquire(ctx, "ada", time.Minute, nil)),
+		errorOf(lock.Renew(ctx, "ada", time.Minute)),
+		lock.Release(ctx, "ada"),
+		errorOf(lock.ForceRelease(ctx)),
+		errorOf(lock.Get(ctx)),
+	} {
+		want.ErrorIs(t, err, redlatch.ErrInvalid)
+	}
+}
