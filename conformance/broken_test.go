@@ -35,9 +35,12 @@ var bugs = []struct {
 	{"Scripter/ErrorReplies", stripsErrorCode, `want "ERR something is wrong"`},
 	{"Scripter/ErrorReplies", findsNoScriptAnywhere, "mistaken for another error"},
 	{"Scripter/NetworkErrors", flattensErrors, "want io.EOF"},
-	{"Scripter/NetworkErrors", reportsFailuresAsClosed, "no core.ErrClosed"},
+	{"Scripter/NetworkErrors", reportsFailuresAsClosed, "the client is open"},
+	{"Scripter/NetworkErrors", reportsQueuedCallsAsClosed, "while the server closed .* the client is open"},
+	{"Scripter/NetworkErrors", reportsIdleConnectionsAsClosed, "idle connection.* the client is open"},
 	{"Scripter/NoScript", doesNotTranslateErrors, "script not cached"},
 	{"Scripter/ClosedClient", doesNotTranslateErrors, "on a closed client"},
+	{"Scripter/DiscardedConnection", reportsDiscardedConnectionAsClosed, "the client is open"},
 	{"Scripter/ExhaustedPool", refusesConcurrentCalls, "too many connections"},
 	{"Scripter/PassesTheContext", ignoresContext, "never used its context"},
 
@@ -71,6 +74,7 @@ var bugs = []struct {
 	{"Locks/SeveralPermits", usesPrivateKeys, "while the lock was held"},
 	{"Locks/HandOver", dropsMessages, "the waiter to get the lock"},
 	{"Locks/Owned", usesPrivateKeys, "while it is held"},
+	{"Locks/OwnedWaiting", usesPrivateKeys, "Acquire to join the queue"},
 	{"Locks/MinReplicas", inventsAcknowledgements, "want NOREPLICAS"},
 	{"Locks/FixedTTL", fakesScript("setttl.lua"), "shorter"},
 	{"Locks/ExpiryPerLock", usesPrivateKeys, "two holders"},
@@ -102,10 +106,10 @@ func TestEveryCaseDetectsABug(t *testing.T) {
 }
 
 func TestCasesFailOnBrokenAdapters(t *testing.T) {
-	addrs := Addrs(t)
-	if os.Getenv("REDLATCH_KIND") == "embedded" {
-		t.Skip("miniredis lacks features that some of the cases need")
+	if os.Getenv("REDLATCH_ADDRS") == "" {
+		t.Skip(`this test needs servers in REDLATCH_ADDRS, which "make test-all" provides`)
 	}
+	addrs := Addrs(t)
 	var wg sync.WaitGroup
 	defer wg.Wait()
 

@@ -14,6 +14,7 @@ import (
 	"github.com/redlatch/redlatch/conformance/internal/example"
 	"github.com/redlatch/redlatch/core"
 	"github.com/redlatch/redlatch/internal/backoff"
+	"github.com/redlatch/redlatch/internal/failure"
 	"github.com/redlatch/redlatch/internal/random"
 )
 
@@ -291,7 +292,7 @@ func reusesArrays(a *adapter) {
 }
 
 func stripsErrorCode(a *adapter) {
-	a.changeErrors(func(err error) error { return errors.New(strings.TrimPrefix(err.Error(), "ERR ")) })
+	a.changeErrors(func(err error) error { return errors.New(strings.TrimPrefix(failure.Reply(err), "ERR ")) })
 }
 
 func findsNoScriptAnywhere(a *adapter) {
@@ -314,6 +315,59 @@ func flattensErrors(a *adapter) {
 
 func reportsFailuresAsClosed(a *adapter) {
 	a.changeErrors(func(err error) error { return fmt.Errorf("%w: %w", core.ErrClosed, err) })
+}
+
+// reportsQueuedCallsAsClosed imitates a client that shares a connection. The first call gets the network's error,
+// and the calls behind it get the error that the client also uses when it has been closed.
+func reportsQueuedCallsAsClosed(a *adapter) {
+	var inFlight atomic.Int32
+	a.interceptCalls(func(ctx context.Context, call core.Call, next evalFunc) (any, error) {
+		queued := inFlight.Add(1) > 1
+		defer inFlight.Add(-1)
+
+		reply, err := next(ctx, call)
+		if queued && failure.BrokenConnection(err) {
+			err = core.ErrClosed
+		}
+		return reply, err
+	})
+}
+
+// reportsIdleConnectionsAsClosed imitates a client that watches its connection in the background.
+func reportsIdleConnectionsAsClosed(a *adapter) {
+	conn, err := a.correct.Client.Dial(a.lifetime)
+	if err != nil {
+		a.t.Fatal(err)
+	}
+	_, _ = conn.Pipeline(a.lifetime, []string{"PING"}) // the proxy now knows the connection
+	var closed atomic.Bool
+	go func() {
+		defer conn.Close()
+		_, _ = conn.Receive(a.lifetime)
+		closed.Store(true)
+	}()
+
+	a.interceptCalls(func(ctx context.Context, call core.Call, next evalFunc) (any, error) {
+		if closed.Load() {
+			return nil, core.ErrClosed
+		}
+		return next(ctx, call)
+	})
+}
+
+// reportsDiscardedConnectionAsClosed imitates a pool that hands out a connection which the adapter has closed.
+func reportsDiscardedConnectionAsClosed(a *adapter) {
+	var discarded atomic.Bool
+	a.interceptCalls(func(ctx context.Context, call core.Call, next evalFunc) (any, error) {
+		if discarded.Swap(false) {
+			return nil, core.ErrClosed
+		}
+		reply, err := next(ctx, call)
+		if ctx.Err() != nil {
+			discarded.Store(true)
+		}
+		return reply, err
+	})
 }
 
 func doesNotTranslateErrors(a *adapter) {

@@ -2,6 +2,7 @@ package conformance
 
 import (
 	"cmp"
+	"fmt"
 	"os"
 	"slices"
 	"strings"
@@ -36,7 +37,12 @@ type testCase struct {
 	rule string // printed if the case fails
 }
 
-var allCases = slices.Concat(scripterCases, optionalCases, subscriberCases, lockCases, faultCases)
+var (
+	// dependentCases assume that the adapter passes scripterCases. Otherwise their failures would bury the cause.
+	dependentCases = slices.Concat(optionalCases, subscriberCases, lockCases, faultCases)
+
+	allCases = slices.Concat(scripterCases, dependentCases)
+)
 
 const (
 	// caseTimeout bounds all the waiting in one case. Only a failing case comes near it.
@@ -46,7 +52,8 @@ const (
 	maxConcurrentCases = 8
 )
 
-// Run tests the adapter that dial returns, and returns when all cases have finished.
+// Run tests the adapter that dial returns, and returns when all cases have finished. If one of the Scripter cases
+// fails, the other groups do not run. At the end, Run prints which cases failed, and which it skipped and why.
 //
 // addrs are the host:port addresses of independent servers. One is enough, and three also test quorums.
 //
@@ -64,17 +71,26 @@ func Run(t *testing.T, addrs []string, dial func(t *testing.T, addr string) core
 		s.addrs = addrs[:1]
 	}
 
-	// Cases that wait for a client's timeouts come last in the tables, and should start first.
-	cases := slices.Clone(allCases)
-	slices.Reverse(cases)
-	forEachConcurrently(cases, func(c testCase) {
-		t.Run(c.name, func(t *testing.T) {
-			if reason, waived := s.opts.Waive[c.name]; waived {
-				t.Skipf("waived: %s", reason)
-			}
-			s.run(t, t, c)
-		})
-	})
+	var results summary
+	runAll := func(cases []testCase) {
+		forEachConcurrently(cases, func(c testCase) { s.runSubtest(t, c, &results) })
+	}
+
+	runAll(scripterCases)
+	if len(results.failed) > 0 {
+		results.notRun = len(dependentCases)
+	} else {
+		// Cases that wait for a client's timeouts come last in the tables, and should start first.
+		cases := slices.Clone(dependentCases)
+		slices.Reverse(cases)
+		runAll(cases)
+	}
+
+	if t.Failed() || testing.Verbose() {
+		t.Log(&results)
+	} else {
+		fmt.Printf("%s: %v\n", t.Name(), &results) // go test hides the log of a test that passes
+	}
 }
 
 // A suite is the arguments of one call of Run.
@@ -100,6 +116,21 @@ func (s suite) validate(t testing.TB) {
 	}
 }
 
+// runSubtest runs c as a subtest of t, unless the flags of go test exclude it, and adds its result to results.
+func (s suite) runSubtest(t *testing.T, c testCase, results *summary) {
+	var subtest *skipRecorder
+	t.Run(c.name, func(t *testing.T) {
+		subtest = &skipRecorder{TB: t}
+		if reason, waived := s.opts.Waive[c.name]; waived {
+			subtest.Skipf("waived: %s", reason)
+		}
+		s.run(t, subtest, c)
+	})
+	if subtest != nil {
+		results.add(c.name, subtest)
+	}
+}
+
 func forEachConcurrently[T any](items []T, f func(T)) {
 	var wg sync.WaitGroup
 	slots := make(chan struct{}, maxConcurrentCases)
@@ -115,19 +146,14 @@ func forEachConcurrently[T any](items []T, f func(T)) {
 	wg.Wait()
 }
 
-// Addrs returns the comma-separated addresses in the environment variable REDLATCH_ADDRS, which the command
-// redistest sets. If there are none, it skips the test, or fails it if REDLATCH_REQUIRED is set.
+// Addrs returns the comma-separated addresses in the environment variable REDLATCH_ADDRS, and fails the test if
+// there are none. It is for a module that cannot depend on package redistest, as our own adapters cannot because
+// they support an older Go. The command redistest starts servers and sets the variable.
 func Addrs(t *testing.T) []string {
 	t.Helper()
 	addrs := strings.Fields(strings.ReplaceAll(os.Getenv("REDLATCH_ADDRS"), ",", " "))
-	if len(addrs) > 0 {
-		return addrs
+	if len(addrs) == 0 {
+		t.Fatal(`this test needs servers: set REDLATCH_ADDRS to host:port,host:port,..., or run "make test"`)
 	}
-
-	const problem = "this test needs Redis servers: set REDLATCH_ADDRS to host:port,host:port,..."
-	if os.Getenv("REDLATCH_REQUIRED") != "" {
-		t.Fatal(problem)
-	}
-	t.Skip(problem)
-	return nil
+	return addrs
 }

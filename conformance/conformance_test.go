@@ -3,6 +3,7 @@ package conformance
 import (
 	"context"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"regexp"
 	"strings"
@@ -26,15 +27,49 @@ func TestInvalidArgumentsFailTheTest(t *testing.T) {
 	}
 }
 
-func TestWaivedCasesDoNotRun(t *testing.T) {
+// outputOfRun returns the output of a plain go test in which the suite runs with opts and finds no server.
+// It uses a child process, which runs the calling test again.
+func outputOfRun(t *testing.T, opts *Options) string {
+	if os.Getenv("REDLATCH_TEST_CHILD") != "" {
+		Run(t, []string{"127.0.0.1:1"}, func(t *testing.T, addr string) core.Scripter { return newAdapter(t, addr) }, opts)
+		t.SkipNow()
+	}
+	child := exec.Command(os.Args[0], "-test.run=^"+t.Name()+"$")
+	child.Env = append(os.Environ(), "REDLATCH_TEST_CHILD=1")
+	output, _ := child.CombinedOutput()
+	return string(output)
+}
+
+func waive(cases []testCase) *Options {
 	opts := &Options{Waive: map[string]string{}}
-	for _, c := range allCases {
+	for _, c := range cases {
 		opts.Waive[c.name] = "a reason"
 	}
-	Run(t, []string{"127.0.0.1:1"}, func(t *testing.T, _ string) core.Scripter {
-		t.Fatal("a waived case has called dial")
-		return nil
-	}, opts)
+	return opts
+}
+
+func TestPassingRunListsSkippedCases(t *testing.T) {
+	opts := waive(allCases)
+	delete(opts.Waive, "Faults/HungMinority")
+
+	want := `: 0 of \d+ cases passed
+  skipped \(a minority needs at least three servers\): Faults/HungMinority
+  skipped \(waived: a reason\): Addresser/NamesTheServer, .*
+PASS
+`
+	if output := outputOfRun(t, opts); !regexp.MustCompile(want).MatchString(output) {
+		t.Errorf("got the output\n%s\nwant a match for\n%s", output, want)
+	}
+}
+
+func TestRunStopsIfAScripterCaseFails(t *testing.T) {
+	opts := waive(scripterCases)
+	delete(opts.Waive, "Scripter/ReplyTypes")
+
+	want := `failed: Scripter/ReplyTypes\n\s+skipped until the Scripter cases pass: the other \d+ cases\nFAIL\n`
+	if output := outputOfRun(t, opts); !regexp.MustCompile(want).MatchString(output) {
+		t.Errorf("got the output\n%s\nwant a match for\n%s", output, want)
+	}
 }
 
 // The documentation of core.Scripter says that a panic is treated as the call's error. That is up to core
@@ -65,20 +100,23 @@ func TestReadmeListsEveryCase(t *testing.T) {
 
 // Each Go block in these documents must be an excerpt from a source file, so that the compiler checks it.
 func TestDocsQuoteCompiledCode(t *testing.T) {
-	sources := map[string]string{
-		"../docs/adapters.md": "internal/example/*.go",
-		"../docs/clients.md":  "../adapters/*/example_test.go",
+	sources := map[string][]string{
+		"../docs/adapters.md": {"internal/example/*.go", "redistest/conformance_test.go"},
+		"README.md":           {"redistest/conformance_test.go"},
+		"../docs/clients.md":  {"../adapters/*/example_test.go"},
 	}
 	unindent := strings.NewReplacer("\t", "").Replace
 
-	for doc, pattern := range sources {
-		files, _ := filepath.Glob(pattern)
-		if len(files) == 0 {
-			continue // a download of this module does not include the adapters
-		}
+	for doc, patterns := range sources {
 		var source string
-		for _, file := range files {
-			source += unindent(readFile(t, file))
+		for _, pattern := range patterns {
+			files, _ := filepath.Glob(pattern)
+			if len(files) == 0 {
+				t.Skip("a download of this module does not include the other modules")
+			}
+			for _, file := range files {
+				source += unindent(readFile(t, file))
+			}
 		}
 
 		blocks := regexp.MustCompile("(?s)```go\n(.*?)```").FindAllStringSubmatch(readFile(t, doc), -1)
@@ -87,7 +125,7 @@ func TestDocsQuoteCompiledCode(t *testing.T) {
 		}
 		for _, block := range blocks {
 			if !strings.Contains(source, unindent(block[1])) {
-				t.Errorf("this code in %s is not in %s:\n%s", doc, pattern, block[1])
+				t.Errorf("this code in %s is not in %s:\n%s", doc, patterns, block[1])
 			}
 		}
 	}

@@ -3,16 +3,19 @@
 // through the adapter while the network fails.
 //
 //	func TestConformance(t *testing.T) {
-//		conformance.Run(t, conformance.Addrs(t), func(t *testing.T, addr string) core.Scripter {
+//		servers := redistest.Start(t, 3, nil)
+//		conformance.Run(t, redistest.Addrs(servers), func(t *testing.T, addr string) core.Scripter {
 //			client := someclient.New(addr)
 //			t.Cleanup(func() { client.Close() })
 //			return myadapter.New(client)
 //		}, nil)
 //	}
 //
+// Package [github.com/redlatch/redlatch/conformance/redistest] starts the servers in containers.
+//
 // Each case is a subtest with a stable name, such as Scripter/NoScript. A case that fails prints the rule
-// that it tests. Many cases put a TCP proxy between the client and the server, to read the commands or to
-// cut, stall and drop connections.
+// that it tests, and the suite ends with a list of the cases that it skipped. Many cases put a TCP proxy between
+// the client and the server, to read the commands or to cut, stall and drop connections.
 //
 // Use servers that exist for testing, without TLS. The suite writes only keys that contain
 // "redlatch-conformance" and have a TTL, but it also flushes the script cache.

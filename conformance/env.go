@@ -14,9 +14,9 @@ import (
 	"time"
 
 	"github.com/redlatch/redlatch/core"
-	"github.com/redlatch/redlatch/internal/proxy"
 	"github.com/redlatch/redlatch/internal/random"
-	"github.com/redlatch/redlatch/internal/resp"
+	"github.com/redlatch/redlatch/internal/testkit/proxy"
+	"github.com/redlatch/redlatch/internal/testkit/resp"
 )
 
 const pollInterval = 5 * time.Millisecond

@@ -8,8 +8,8 @@ import (
 
 	"github.com/redlatch/redlatch"
 	"github.com/redlatch/redlatch/core"
-	"github.com/redlatch/redlatch/internal/proxy"
-	"github.com/redlatch/redlatch/internal/resp"
+	"github.com/redlatch/redlatch/internal/testkit/proxy"
+	"github.com/redlatch/redlatch/internal/testkit/resp"
 	"github.com/redlatch/redlatch/observe"
 )
 
@@ -29,11 +29,11 @@ var faultCases = []testCase{
 	{"Faults/StallLeavesThePoolAlone", testStallLeavesThePoolAlone,
 		"the client belongs to the application, so an adapter never closes its idle connections"},
 	{"Faults/HungServer", testHungServer,
-		"a call may outlive its context, but must return eventually; see Options.MaxOverrun"},
+		"a call returns within Options.MaxOverrun of its context's end, and its late reply never reaches another call"},
 	{"Faults/SilentSubscription", testSilentSubscription,
 		"a subscription whose connection has gone silent is replaced, so Subscribe must end with its context even then"},
 	{"Faults/DroppedConnections", testDroppedConnections,
-		"a lease with the default Expiry survives when a gateway drops all connections silently"},
+		"a connection on which a call has timed out is discarded, so that leases survive when a gateway drops it silently"},
 }
 
 // stats returns the counters of the proxy in front of the first node, which every kind of lock uses.

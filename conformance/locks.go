@@ -11,9 +11,10 @@ import (
 	"time"
 
 	"github.com/redlatch/redlatch"
+	"github.com/redlatch/redlatch/admin"
 	"github.com/redlatch/redlatch/core"
 	"github.com/redlatch/redlatch/internal/failure"
-	"github.com/redlatch/redlatch/internal/proxy"
+	"github.com/redlatch/redlatch/internal/testkit/proxy"
 	"github.com/redlatch/redlatch/observe"
 	"github.com/redlatch/redlatch/owned"
 )
@@ -31,6 +32,8 @@ var lockCases = []testCase{
 		"a release wakes the next waiter, which polls only if the adapter is not a core.Subscriber"},
 	{"Locks/Owned", testOwned,
 		"an owned lock belongs to its owner in every process, and excludes the mutex with the same name"},
+	{"Locks/OwnedWaiting", testOwnedWaiting,
+		"a caller of an owned lock waits in the mutex's queue, but not for its own owner"},
 	{"Locks/MinReplicas", testMinReplicas,
 		"with Options.MinReplicas, a grant that too few replicas acknowledge fails and is undone"},
 	{"Locks/FixedTTL", testFixedTTL,
@@ -114,18 +117,6 @@ func (p *process) onEachProxy(f func(*proxy.Proxy)) {
 	}
 }
 
-func (e *env) semaphore(p *process, limit int) *redlatch.Semaphore {
-	semaphore, err := p.Semaphore("semaphore", limit)
-	e.must(err, "creating a semaphore")
-	return semaphore
-}
-
-func (e *env) mutexWith(p *process, name string, opts redlatch.LockOptions) *redlatch.Mutex {
-	mutex, err := p.Mutex(name).With(opts)
-	e.must(err, "setting a mutex's options")
-	return mutex
-}
-
 // A conflict is two ways to hold a lock that exclude each other.
 type conflict struct{ ours, theirs redlatch.Locker }
 
@@ -135,7 +126,7 @@ func (e *env) conflicts(us, them *process) []conflict {
 		{us.Mutex("mutex"), them.Mutex("mutex")},
 		{us.RWMutex("writer"), them.RWMutex("writer").RLocker()},
 		{us.RWMutex("reader").RLocker(), them.RWMutex("reader")},
-		{e.semaphore(us, 1).Locker(), e.semaphore(them, 1).Locker()},
+		{us.Semaphore("semaphore", 1).Locker(), them.Semaphore("semaphore", 1).Locker()},
 	}
 }
 
@@ -257,7 +248,7 @@ func testRWMutex(e *env) {
 
 func testSemaphore(e *env) {
 	const limit = 2
-	permit := func(p *process, _ int) redlatch.Locker { return e.semaphore(p, limit).Locker() }
+	permit := func(p *process, _ int) redlatch.Locker { return p.Semaphore("semaphore", limit).Locker() }
 	var inUse atomic.Int64
 	e.contend(permit, func(*redlatch.Lease) error { return occupy(&inUse, 1, limit) })
 
@@ -271,8 +262,7 @@ func testSemaphore(e *env) {
 func testSeveralPermits(e *env) {
 	first, second := e.newProcess(redlatch.Options{}), e.newProcess(redlatch.Options{})
 	permits := func(p *process, n int) redlatch.Locker {
-		l, err := e.semaphore(p, 5).LockerN(n)
-		e.must(err, "LockerN")
+		l := p.Semaphore("semaphore", 5).LockerN(n)
 		return l
 	}
 
@@ -309,26 +299,26 @@ func testHandOver(e *env) {
 
 func testOwned(e *env) {
 	first, second := e.newProcess(redlatch.Options{}), e.newProcess(redlatch.Options{})
-	here, there := owned.New(first.Client(), "owned"), owned.New(second.Client(), "owned")
+	here, there := first.OwnedLock("owned"), second.OwnedLock("owned")
 
 	const data = "binary \x00\r\n\xff"
-	record, err := here.Acquire(e.ctx, "alice", longExpiry, []byte(data))
-	e.must(err, "Acquire")
+	record, err := here.TryAcquire(e.ctx, "alice", longExpiry, []byte(data))
+	e.must(err, "TryAcquire")
 	e.wantHeld(second.Mutex("owned"))
 
 	var held *owned.HeldError
-	_, err = there.Acquire(e.ctx, "bob", longExpiry, nil)
+	_, err = there.TryAcquire(e.ctx, "bob", longExpiry, nil)
 	if !errors.As(err, &held) {
-		e.Fatalf("Acquire by another owner: got %v, want an *owned.HeldError", err)
+		e.Fatalf("TryAcquire by another owner: got %v, want an *owned.HeldError", err)
 	}
 	if got := held.Holder; got.Owner != "alice" || string(got.Data) != data || got.Token != record.Token {
 		e.Fatalf("the refusal reports the holder %+v, want %+v", got, record)
 	}
 	e.wantError(there.Release(e.ctx, "bob"), redlatch.ErrNotAcquired, "Release by another owner")
 
-	_, err = there.Acquire(e.ctx, "alice", longExpiry, nil)
+	_, err = there.TryAcquire(e.ctx, "alice", longExpiry, nil)
 	if !errors.As(err, &held) || !held.SameOwner {
-		e.Fatalf("Acquire by the same owner: got %v, want an *owned.HeldError with SameOwner", err)
+		e.Fatalf("TryAcquire by the same owner: got %v, want an *owned.HeldError with SameOwner", err)
 	}
 
 	_, err = there.Renew(e.ctx, "alice", longExpiry)
@@ -337,6 +327,36 @@ func testOwned(e *env) {
 	if token := e.lock(first.Mutex("owned")).Token(); token <= record.Token {
 		e.Errorf("the token %d followed %d", token, record.Token)
 	}
+}
+
+func testOwnedWaiting(e *env) {
+	holder, waiter, last := e.newProcess(redlatch.Options{}), e.newProcess(withoutPolling), e.newProcess(withoutPolling)
+	mutex, lock := holder.Mutex("owned"), waiter.OwnedLock("owned")
+	acquire := func() error {
+		_, err := lock.Acquire(e.ctx, "alice", longExpiry, nil)
+		return err
+	}
+
+	lease := e.lock(mutex)
+	acquired := async(acquire)
+	e.waitFor("Acquire to join the queue", func() bool {
+		state, err := admin.Inspect(e.ctx, mutex)
+		return err == nil && len(state.Waiters) == 1
+	})
+	locked := e.enqueue(last, last.Mutex("owned"))
+
+	e.release(lease)
+	e.must(receive(e, "the owner to get the lock", acquired), "Acquire")
+	if len(locked) > 0 {
+		e.Fatalf("a later Lock returned %v while the owned lock was held", <-locked)
+	}
+
+	var held *owned.HeldError
+	if err := acquire(); !errors.As(err, &held) || !held.SameOwner {
+		e.Fatalf("Acquire by the same owner: got %v, want an *owned.HeldError with SameOwner", err)
+	}
+	e.must(lock.Release(e.ctx, "alice"), "Release")
+	e.must(receive(e, "the last waiter to get the lock", locked), "the last waiter's Lock")
 }
 
 func testMinReplicas(e *env) {
@@ -358,7 +378,7 @@ func testMinReplicas(e *env) {
 func testFixedTTL(e *env) {
 	holder, other := e.newProcess(redlatch.Options{}), e.newProcess(redlatch.Options{})
 	lock := func(name string, ttl time.Duration) *redlatch.Lease {
-		return e.lock(e.mutexWith(holder, name, redlatch.LockOptions{TTL: ttl}))
+		return e.lock(holder.Mutex(name).With(redlatch.LockOptions{TTL: ttl}))
 	}
 
 	longer := lock("longer", shortExpiry)
@@ -379,7 +399,7 @@ func testFixedTTL(e *env) {
 func testExpiryPerLock(e *env) {
 	holder, other := e.newProxiedProcess(redlatch.Options{}), e.newProcess(redlatch.Options{})
 	long := e.lock(holder.Mutex("long"))
-	short := e.lock(e.mutexWith(holder, "short", redlatch.LockOptions{Expiry: shortExpiry}))
+	short := e.lock(holder.Mutex("short").With(redlatch.LockOptions{Expiry: shortExpiry}))
 
 	holder.onEachProxy(func(p *proxy.Proxy) { p.Stall(proxy.Both) })
 	e.lockAfter(short, other.Mutex("short"))

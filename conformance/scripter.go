@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"os"
 	"reflect"
 	"slices"
 	"strconv"
@@ -16,6 +17,7 @@ import (
 
 	"github.com/redlatch/redlatch/core"
 	"github.com/redlatch/redlatch/internal/failure"
+	"github.com/redlatch/redlatch/internal/testkit/proxy"
 )
 
 var scripterCases = []testCase{
@@ -36,16 +38,22 @@ var scripterCases = []testCase{
 	{"Scripter/ErrorReplies", testErrorReplies,
 		"an error reply stays in the error chain with the server's text, starting with its code"},
 	{"Scripter/NetworkErrors", testNetworkErrors,
-		"a network error stays in the error chain, and does not mean that the client is closed"},
+		"a closed connection is reported with io.EOF or a *net.OpError in the error chain, and never as core.ErrClosed"},
 	{"Scripter/NoScript", testNoScript,
 		"NOSCRIPT is reported as core.ErrNoScript, and Eval makes the server cache the script"},
 	{"Scripter/ClosedClient", testClosedClient,
 		"a closed client is reported as core.ErrClosed; dial must close its client in t.Cleanup"},
+	{"Scripter/DiscardedConnection", testDiscardedConnection,
+		"a connection that is discarded after a timeout does not mean that the client is closed"},
 	{"Scripter/ExhaustedPool", testExhaustedPool,
 		"a call either waits for a free connection or fails with core.ErrPoolExhausted"},
 	{"Scripter/PassesTheContext", testPassesTheContext,
 		"the context is passed to the client"},
 }
+
+// catchUp is the time that a client's goroutines get to notice an event. If it is too short, a bug may go unnoticed,
+// but a correct adapter still passes.
+const catchUp = 50 * time.Millisecond
 
 // A method is one of the ways to send a call through an adapter. The rules for keys, replies and errors are
 // the same for all of them.
@@ -216,18 +224,57 @@ func testErrorReplies(e *env) {
 	}
 }
 
+// A client's error for a closed connection can depend on whether the connection was idle, on whether the call was
+// the first of several that shared it, and on a race between the client's goroutines. testNetworkErrors makes enough
+// calls in each situation to meet all of these errors in every run.
 func testNetworkErrors(e *env) {
-	s, p := e.connectThroughProxy(e.addrs[0])
+	for i := range methodsOf(e.connect()) {
+		// Each situation gets a new client, because a client may be slow to reconnect.
+		connect := func() (method, *proxy.Proxy) {
+			s, p := e.connectThroughProxy(e.addrs[0])
+			m := methodsOf(s)[i]
+			e.wantReply(m, e.script(`return 1`), int64(1))
+			return m, p
+		}
+
+		m, p := connect()
+		p.Stall(proxy.Requests)
+		before := p.Stats().Marked
+		inFlight := async(func() error { return e.checkNetworkErrors(m) })
+		e.waitFor("a call to be in flight", func() bool { return p.Stats().Marked > before })
+		time.Sleep(catchUp)
+		closeConnections(p)
+		e.must(receive(e, "the calls to fail", inFlight), m.name+" while the server closed its connection")
+
+		m, p = connect()
+		closeConnections(p)
+		time.Sleep(catchUp)
+		e.must(e.checkNetworkErrors(m), m.name+" after the server had closed an idle connection")
+	}
+}
+
+// closeConnections closes the proxy's connections, and any new one that carries a call, so that retries fail too.
+func closeConnections(p *proxy.Proxy) {
 	p.EndAt(true)
-	for _, m := range methodsOf(s) {
+	p.Cut()
+	p.Resume()
+}
+
+// checkNetworkErrors makes concurrent calls, and returns an error unless all fail as on a closed connection.
+func (e *env) checkNetworkErrors(m method) error {
+	return concurrently(16, func(int) error {
 		_, err := m.send(e.ctx, e.script(`return 1`))
 		isEOF := errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF)
-		isNetworkError := isEOF || errors.As(err, new(*net.OpError))
-		if !isNetworkError || errors.Is(err, core.ErrClosed) {
-			e.Errorf("%s on a connection that the server closed: got %v, want io.EOF or a *net.OpError in the "+
-				"chain, and no core.ErrClosed", m.name, err)
+		isSocketError := errors.As(err, new(*net.OpError)) || errors.As(err, new(*os.SyscallError))
+		switch {
+		case errors.Is(err, core.ErrClosed):
+			return fmt.Errorf("got an error that wraps core.ErrClosed although the client is open: %w", err)
+		case isEOF, isSocketError, errors.Is(err, core.ErrPoolExhausted):
+			return nil
+		default:
+			return fmt.Errorf("got %q, want io.EOF or a *net.OpError in the chain", fmt.Sprint(err))
 		}
-	}
+	})
 }
 
 func testNoScript(e *env) {
@@ -261,6 +308,38 @@ func testClosedClient(e *env) {
 			return err
 		})
 	}
+}
+
+// testDiscardedConnection ends the context of half of its calls. The others may share their connections, or get
+// them next.
+func testDiscardedConnection(e *env) {
+	s, p := e.connectThroughProxy(e.addrs[0])
+	e.fillPool(s, p)
+	methods := methodsOf(s)
+
+	callWith := func(contexts ...context.Context) error {
+		return concurrently(32, func(i int) error {
+			m, ctx := methods[i%len(methods)], contexts[i/len(methods)%len(contexts)]
+			if _, err := m.send(ctx, e.script(`return 1`)); errors.Is(err, core.ErrClosed) {
+				return fmt.Errorf("%s: got an error that wraps core.ErrClosed although the client is open: %w", m.name, err)
+			}
+			return nil
+		})
+	}
+
+	p.Stall(proxy.Replies)
+	before := p.Stats().Marked
+	canceled, cancel := context.WithCancel(e.ctx)
+	defer cancel()
+	returned := async(func() error { return callWith(canceled, e.ctx) })
+	e.waitFor("a call to be in flight", func() bool { return p.Stats().Marked > before })
+	time.Sleep(catchUp)
+	cancel()
+	time.Sleep(catchUp)
+	p.Resume()
+
+	e.must(receive(e, "the calls to return", returned), "while other calls were canceled")
+	e.must(callWith(e.ctx), "after other calls were canceled")
 }
 
 func testExhaustedPool(e *env) {

@@ -2,7 +2,16 @@
 //
 //	locks, err := redlatch.New(nil, goredis.New(client))
 //
-// The locks can share a client with the rest of the program, and need no particular options.
+// The locks can share a client with the rest of the program. A client for one address needs no particular
+// options. For Sentinel, start from these, which need version 9.18:
+//
+//	client := redis.NewFailoverClient(&redis.FailoverOptions{
+//		MasterName:    "main",
+//		SentinelAddrs: []string{"sentinel-0:26379", "sentinel-1:26379", "sentinel-2:26379"},
+//		Dialer:        redis.NewDialer(&redis.Options{DialTimeout: time.Second}), // any TLSConfig goes here
+//		DialerRetries: 1,
+//		ReadTimeout:   time.Second,
+//	})
 //
 // # Supported clients
 //
@@ -18,6 +27,18 @@
 // A NAT gateway or load balancer may drop idle connections without closing them. Extensions then try up to
 // five pooled connections per second, so a lease with the default Expiry is at risk if more than about 50 are
 // idle. Set ConnMaxIdleTime below the gateway's idle timeout; its default is 30 minutes.
+//
+// # An address that moves to a new primary
+//
+// go-redis discards a connection on which it gets READONLY, so leases survive. Version 9.7.3 does not recognize
+// that error in a script on Redis 6; upgrade, or set ConnMaxLifetime to a third of Options.Expiry.
+//
+// # Sentinel failovers
+//
+// The client stays with one Sentinel, and turns to another only if four tries have failed within DialTimeout,
+// 5 s by default. With default options one try takes that long, so leases are lost if the Sentinel hangs or
+// vanishes together with the primary. The settings above limit each try to a second. A shorter DialTimeout
+// cannot replace the Dialer, because it limits the four tries together as well.
 //
 // # Cluster failovers
 //

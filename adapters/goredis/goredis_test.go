@@ -15,7 +15,7 @@ import (
 	"github.com/redlatch/redlatch/adapters/goredis"
 	"github.com/redlatch/redlatch/conformance"
 	"github.com/redlatch/redlatch/core"
-	"github.com/redlatch/redlatch/internal/proxy"
+	"github.com/redlatch/redlatch/internal/testkit/proxy"
 )
 
 const unreachable = "127.0.0.1:1"

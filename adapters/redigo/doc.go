@@ -10,14 +10,10 @@
 //
 // # Failovers
 //
-// When another server becomes the primary, redigo keeps its connections to the old one, and locks fail with
-// READONLY for as long as those stay in the pool. If Sentinel or a DNS name can move the primary, do one of
-// these:
-//
-//   - Set TestOnBorrow to a function that sends ROLE and rejects a connection to a replica. No call fails,
-//     but each takes another round trip.
-//   - Set MaxConnLifetime, for example to 10 s. Calls fail for up to that long, so it must be well below
-//     Options.Expiry.
+// When a DNS name or a proxy moves to a new primary, the pool's connections stay with the old one. The adapter
+// discards each connection on which it gets READONLY. That costs one failed call per idle connection, so a lease
+// with the default Expiry is at risk if more than about 30 are idle. For a larger MaxIdle, or if your connections
+// do not implement redis.ConnWithTimeout, set MaxConnLifetime to a third of Options.Expiry.
 //
 // # Connections that a gateway drops
 //

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -83,6 +84,10 @@ func (s *Scripter) execute(ctx context.Context, calls []core.Call, waitArgs []an
 		return nil, translate(err)
 	}
 
+	if slices.ContainsFunc(replies, isReadOnly) {
+		discard(conn)
+	}
+
 	for i, reply := range replies[:len(calls)] {
 		if err, isError := reply.(redis.Error); isError {
 			replies[i] = translate(err)
@@ -113,6 +118,19 @@ func flush(ctx context.Context, conn redis.Conn) (any, error) {
 		}
 	}
 	return conn.Do("")
+}
+
+// isReadOnly reports whether reply is a replica's refusal to write. Redis 6 wraps it in a script error.
+func isReadOnly(reply any) bool {
+	err, _ := reply.(redis.Error)
+	return strings.HasPrefix(string(err), "READONLY ") || strings.Contains(string(err), "-READONLY ")
+}
+
+// discard keeps conn from returning to the pool. After a failover it still leads to the old primary, whereas a
+// new connection reaches the new one. A pool drops only connections that have failed, so discard lets a read
+// time out. Nothing is sent.
+func discard(conn redis.Conn) {
+	_, _ = redis.ReceiveWithTimeout(conn, time.Nanosecond)
 }
 
 // redigo does not export these errors.

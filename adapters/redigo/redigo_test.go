@@ -35,6 +35,25 @@ func TestWrongPasswordIsAPermanentFailure(t *testing.T) {
 	}
 }
 
+func TestConnectionToAReplicaIsDiscarded(t *testing.T) {
+	for reply, wantIdle := range map[string]int{
+		"READONLY You can't write": 0,
+		"ERR Error running script (call to f_1): @user_script:1: -READONLY You can't write": 0,
+		"OOM command not allowed": 1,
+	} {
+		pool := newPool(conformance.Addrs(t)[0])
+		defer pool.Close()
+
+		_, err := redigo.New(pool).Eval(ctx, "return {err = ARGV[1]}", []string{"k"}, []string{reply})
+		if err == nil || !strings.Contains(err.Error(), reply) {
+			t.Errorf("Eval() = %v, want %s", err, reply)
+		}
+		if idle := pool.IdleCount(); idle != wantIdle {
+			t.Errorf("after %q, the pool has %d idle connections, want %d", reply, idle, wantIdle)
+		}
+	}
+}
+
 // A tracedConn stands for a wrapper that has only the methods of redis.Conn.
 type tracedConn struct{ redis.Conn }
 

@@ -34,7 +34,7 @@ func runSuite(t *testing.T, opts rueidis.ClientOption) {
 
 func newClient(t *testing.T, addr string, opts rueidis.ClientOption) rueidis.Client {
 	opts.InitAddress = []string{addr}
-	if os.Getenv("REDLATCH_KIND") == "embedded" {
+	if os.Getenv("REDLATCH_SERVERS") == "miniredis" {
 		// miniredis has no client-side caching, and claims to be a cluster.
 		opts.DisableCache, opts.ForceSingleClient = true, true
 	}

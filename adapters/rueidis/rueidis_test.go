@@ -13,7 +13,7 @@ import (
 	adapter "github.com/redlatch/redlatch/adapters/rueidis"
 	"github.com/redlatch/redlatch/conformance"
 	"github.com/redlatch/redlatch/core"
-	"github.com/redlatch/redlatch/internal/proxy"
+	"github.com/redlatch/redlatch/internal/testkit/proxy"
 )
 
 var ctx = context.Background()
@@ -82,5 +82,32 @@ func TestDeadlineDoesNotCloseTheSharedConnection(t *testing.T) {
 	err = client.Do(ctx, client.B().Ping().Build()).Error()
 	if reconnects := p.Stats().Accepted - before; err != nil || reconnects != 0 {
 		t.Errorf("the application's next command returned %v after %d reconnects", err, reconnects)
+	}
+}
+
+func TestConnectionToAReplicaIsNotUsedAgain(t *testing.T) {
+	for reply, wantDials := range map[string]int{
+		"READONLY You can't write": 2,
+		"ERR Error running script (call to f_1): @user_script:1: -READONLY You can't write": 2,
+		"OOM command not allowed": 0,
+	} {
+		p, err := proxy.Start(conformance.Addrs(t)[0])
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(p.Close)
+		s := adapter.New(newClient(t, p.Addr(), rueidis.ClientOption{PipelineMultiplex: -1}))
+		before := p.Stats().Accepted
+
+		// The first call uses the shared connection, which is already open.
+		for range 3 {
+			_, err := s.Eval(context.Background(), "return {err = ARGV[1]}", []string{"k"}, []string{reply})
+			if err == nil || !strings.Contains(err.Error(), reply) {
+				t.Errorf("Eval() = %v, want %s", err, reply)
+			}
+		}
+		if dials := p.Stats().Accepted - before; dials != wantDials {
+			t.Errorf("after %q, the client has opened %d connections, want %d", reply, dials, wantDials)
+		}
 	}
 }

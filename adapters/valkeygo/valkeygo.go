@@ -10,6 +10,7 @@ import (
 	"reflect"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/valkey-io/valkey-go"
@@ -18,7 +19,14 @@ import (
 )
 
 // A Scripter runs scripts through a valkey-go client. It is safe for concurrent use.
-type Scripter struct{ client valkey.Client }
+type Scripter struct {
+	client valkey.Client
+
+	// sharedIsStale means that a standalone client's shared connection has led to a replica, as it does once the
+	// address has moved to a new primary. The client never replaces that connection, and the adapter cannot, so
+	// all later calls use dedicated ones.
+	sharedIsStale atomic.Bool
+}
 
 var _ interface {
 	core.Scripter
@@ -50,13 +58,20 @@ func (s *Scripter) isCluster() bool { return s.client.Mode() == valkey.ClientMod
 
 // Pipeline implements [core.Pipeliner].
 //
-// A call that has started does not end with its context. The client would close the connection, and so fail
-// the application's own commands. Its ConnWriteTimeout ends the call instead.
+// A call that has started on the shared connection does not end with its context. The client would close the
+// connection, and so fail the application's own commands. Its ConnWriteTimeout ends the call instead.
 func (s *Scripter) Pipeline(ctx context.Context, calls []core.Call) ([]any, error) {
 	if err := ctx.Err(); err != nil {
 		return nil, err
 	}
+	if s.sharedIsStale.Load() {
+		return s.decode(ctx, calls, s.doDedicated(ctx, s.commands(calls)))
+	}
+
 	results := s.client.DoMulti(context.WithoutCancel(ctx), s.commands(calls)...)
+	if slices.ContainsFunc(results, isReadOnly) && s.client.Mode() == valkey.ClientModeStandalone {
+		s.sharedIsStale.Store(true)
+	}
 	return s.decode(ctx, calls, results)
 }
 
@@ -65,11 +80,8 @@ func (s *Scripter) Pipeline(ctx context.Context, calls []core.Call) ([]any, erro
 func (s *Scripter) PipelineAndWait(
 	ctx context.Context, calls []core.Call, replicas int, timeout time.Duration,
 ) ([]any, int, error) {
-	conn, release := s.client.Dedicate()
-	defer release()
-
-	wait := conn.B().Wait().Numreplicas(int64(replicas)).Timeout(timeout.Milliseconds()).Build()
-	results := conn.DoMulti(ctx, append(s.commands(calls), wait)...)
+	wait := s.client.B().Wait().Numreplicas(int64(replicas)).Timeout(timeout.Milliseconds()).Build()
+	results := s.doDedicated(ctx, append(s.commands(calls), wait))
 	replies, err := s.decode(ctx, calls, results)
 	if err != nil {
 		return nil, 0, err
@@ -79,6 +91,25 @@ func (s *Scripter) PipelineAndWait(
 	acknowledged, _ := waitReply.(int64)
 	err, _ = waitReply.(error)
 	return replies, int(acknowledged), err
+}
+
+// doDedicated sends cmds on a connection of their own. If it leads to a replica, it is closed, so that a later
+// call connects to the new primary.
+func (s *Scripter) doDedicated(ctx context.Context, cmds []valkey.Completed) []valkey.ValkeyResult {
+	conn, release := s.client.Dedicate()
+	defer release()
+
+	results := conn.DoMulti(ctx, cmds...)
+	if slices.ContainsFunc(results, isReadOnly) {
+		conn.Close()
+	}
+	return results
+}
+
+// isReadOnly reports whether result is a replica's refusal to write. Redis 6 wraps it in a script error.
+func isReadOnly(result valkey.ValkeyResult) bool {
+	err := result.Error()
+	return err != nil && (strings.HasPrefix(err.Error(), "READONLY ") || strings.Contains(err.Error(), "-READONLY "))
 }
 
 func (s *Scripter) commands(calls []core.Call) []valkey.Completed {

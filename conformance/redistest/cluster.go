@@ -14,7 +14,7 @@ const (
 
 // OpenCluster is like [Open] for a Redis Cluster of three primaries, each with a third of the slots.
 func OpenCluster(ctx context.Context, cfg *Config) (*Group, error) {
-	g, err := newGroup(ctx, cfg, request{count: clusterSize, linked: true})
+	g, err := newGroup(ctx, cfg, request{linked: true})
 	if err != nil {
 		return nil, err
 	}

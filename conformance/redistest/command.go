@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/redlatch/redlatch/internal/resp"
+	"github.com/redlatch/redlatch/internal/testkit/resp"
 )
 
 const (

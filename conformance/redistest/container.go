@@ -28,25 +28,15 @@ import (
 // containerBackend runs servers in a container engine.
 type containerBackend struct{}
 
-func (containerBackend) check(ctx context.Context, req request) error {
+func (containerBackend) check(_ context.Context, req request) error {
 	engine, err := findEngine()
 	if err != nil {
-		return err
+		return fmt.Errorf("%w\nStart Docker, or set REDLATCH_SERVERS=process to use an installed redis-server", err)
 	}
 	if req.linked && !engine.hostNetwork {
 		return fmt.Errorf("containers that connect to each other need host networking: %w", ErrUnsupported)
 	}
-
-	// The engine would try to pull a missing image.
-	image := cmp.Or(req.image, defaultImage(), Redis80)
-	err = withDocker(ctx, func(docker *client.Client) error {
-		_, err := docker.ImageInspect(ctx, image.tag())
-		return err
-	})
-	if errdefs.IsNotFound(err) {
-		return buildImage(ctx, image)
-	}
-	return err
+	return nil
 }
 
 func (containerBackend) start(ctx context.Context, spec spec) (instance, error) {
@@ -58,7 +48,7 @@ func (containerBackend) start(ctx context.Context, spec spec) (instance, error) 
 
 	// The second attempt is for a container that the engine was still creating during the first.
 	c.stopWatchdog, err = startWatchdog(`export DOCKER_HOST="$1"; shift; "$@"; sleep 2; "$@"`,
-		engine.host, engineCommand(), "rm", "--force", "--volumes", c.name)
+		engine.host, "docker", "rm", "--force", "--volumes", c.name)
 	if err != nil {
 		return nil, err
 	}
@@ -77,7 +67,7 @@ type engine struct {
 var findEngine = sync.OnceValues(func() (engine, error) {
 	// Inside a container, testcontainers-go would otherwise connect through the default gateway.
 	setDefaultEnv("TESTCONTAINERS_HOST_OVERRIDE", "127.0.0.1")
-	// Its reaper would have to be pulled from a registry. Our watchdog does the same job.
+	// Our watchdog does the job of its reaper, and needs no second image.
 	setDefaultEnv("TESTCONTAINERS_RYUK_DISABLED", "true")
 	log.SetDefault(log.NewNoopLogger())
 
@@ -130,11 +120,10 @@ type container struct {
 }
 
 func (c *container) create(ctx context.Context) error {
-	tag := cmp.Or(c.spec.Image, Redis80).tag()
 	req := testcontainers.ContainerRequest{
 		Name:               c.name,
-		Image:              tag,
-		Cmd:                c.spec.args(tag),
+		Image:              string(cmp.Or(c.spec.Image, Redis80)),
+		Cmd:                c.spec.args(),
 		HostConfigModifier: func(host *mobycontainer.HostConfig) { host.NetworkMode = "host" },
 	}
 	if !c.engine.hostNetwork {
@@ -154,7 +143,10 @@ func (c *container) create(ctx context.Context) error {
 	}
 	_, err := testcontainers.GenericContainer(ctx,
 		testcontainers.GenericContainerRequest{ContainerRequest: req, Started: true})
-	return err
+	if err != nil {
+		return fmt.Errorf("image %s: %w", req.Image, err)
+	}
+	return nil
 }
 
 func (c *container) addr() string { return c.spec.addr() }

@@ -20,7 +20,7 @@ func (embeddedBackend) check(_ context.Context, req request) error {
 		return fmt.Errorf("miniredis has neither Cluster nor Sentinel: %w", ErrUnsupported)
 	}
 	if req.image != "" {
-		return fmt.Errorf("miniredis is not %s: %w", req.image, ErrUnsupported)
+		return fmt.Errorf("cannot run the image %s", req.image)
 	}
 	return nil
 }

@@ -10,8 +10,7 @@ import (
 
 // Config describes the servers to start. A nil *Config selects the defaults.
 type Config struct {
-	// Kind is the only kind of server to use. It overrides the environment. The default is described
-	// in the package comment.
+	// Kind is where the servers come from. The default is REDLATCH_SERVERS, or else [Containers].
 	Kind Kind
 
 	// Image is the server and version. The default is REDLATCH_IMAGE, or else [Redis80] for
@@ -21,7 +20,7 @@ type Config struct {
 	// AppendOnly makes data survive [Server.Restart]. The default is no persistence.
 	AppendOnly bool
 
-	// Args are extra flags, such as "--maxmemory", "10mb". Given and embedded servers ignore them.
+	// Args are extra flags, such as "--maxmemory", "10mb". miniredis ignores them.
 	Args []string
 }
 
@@ -37,7 +36,7 @@ func Open(ctx context.Context, n int, cfg *Config) (*Group, error) {
 	if n < 1 {
 		return nil, fmt.Errorf("redistest: cannot start %d servers", n)
 	}
-	g, err := newGroup(ctx, cfg, request{count: n})
+	g, err := newGroup(ctx, cfg, request{})
 	if err != nil {
 		return nil, err
 	}
@@ -50,13 +49,13 @@ func Open(ctx context.Context, n int, cfg *Config) (*Group, error) {
 // newGroup returns an empty group whose kind can satisfy req.
 func newGroup(ctx context.Context, cfg *Config, req request) (*Group, error) {
 	config := *cmp.Or(cfg, &Config{})
+	config.Kind = cmp.Or(config.Kind, defaultKind())
+	config.Image = cmp.Or(config.Image, defaultImage())
+
 	req.image = config.Image
-	kind, err := chooseKind(ctx, config.Kind, req)
-	if err != nil {
+	if err := config.Kind.check(ctx, req); err != nil {
 		return nil, err
 	}
-	config.Kind = kind
-	config.Image = cmp.Or(config.Image, defaultImage())
 	return &Group{config: config}, nil
 }
 
@@ -69,7 +68,6 @@ func (g *Group) add(ctx context.Context, n int, template spec) error {
 	for i := range n {
 		spec := template
 		spec.Config = g.config
-		spec.index = i
 		wg.Go(func() { servers[i], errs[i] = startServer(ctx, spec) })
 	}
 	wg.Wait()
@@ -79,7 +77,7 @@ func (g *Group) add(ctx context.Context, n int, template spec) error {
 			g.servers = append(g.servers, s)
 		}
 	}
-	if err := errors.Join(errs...); err != nil {
+	if err := cmp.Or(errs...); err != nil { // the others are usually the same
 		return fmt.Errorf("redistest: starting servers (%s): %w", g.Kind(), err)
 	}
 	return nil

@@ -1,16 +1,14 @@
 #!/bin/sh
-# Builds a server image from Debian packages, so that tests need no image registry.
+# Builds a server image from Debian packages, for machines without an image registry.
 #
 #   images.sh TAG SUITE redis|valkey
-#   images.sh redlatch/redis:7.0 bookworm redis
+#   images.sh 127.0.0.1/redlatch/redis:7.0 bookworm redis
 #
 # The packages are downloaded into a temporary apt root, which leaves the machine's own package lists
-# and packages alone. The mirror and the keyring are the machine's, unless REDLATCH_DEBIAN_MIRROR or
-# REDLATCH_DEBIAN_KEYRING is set.
+# and packages alone. The mirror and the keyring are the machine's.
 set -eu
 tag=$1 suite=$2 server=$3
-engine=${REDLATCH_ENGINE:-docker}
-keyring=${REDLATCH_DEBIAN_KEYRING:-/usr/share/keyrings/debian-archive-keyring.gpg}
+keyring=/usr/share/keyrings/debian-archive-keyring.gpg
 
 fail() {
 	echo "images.sh: $*" >&2
@@ -24,14 +22,14 @@ debian_mirror() {
 	apt-get indextargets --no-release-info --format '$(REPO_URI)' "Release: $VERSION_CODENAME" | head -n 1
 }
 
-command -v apt-get >/dev/null || fail "apt-get is not installed; pull an official image and tag it $tag"
-mirror=${REDLATCH_DEBIAN_MIRROR:-$(debian_mirror)}
-[ -n "$mirror" ] || fail "set REDLATCH_DEBIAN_MIRROR, or pull an official image and tag it $tag"
+command -v apt-get >/dev/null || fail "apt-get is not installed"
+mirror=$(debian_mirror)
+[ -n "$mirror" ] || fail "this machine does not run Debian, or has not run apt-get update"
 
 # Several test binaries may need the same image at once.
 exec 9>"${TMPDIR:-/tmp}/redistest-images-$(id -u).lock"
 flock 9
-if "$engine" image inspect "$tag" >/dev/null 2>&1; then
+if docker image inspect "$tag" >/dev/null 2>&1; then
 	exit 0
 fi
 
@@ -77,7 +75,7 @@ mkdir -m 777 root/data
 ln -s "$server-check-rdb" "root/usr/bin/$server-server"
 
 tar -C root --owner=0 --group=0 -cf image.tar .
-"$engine" import \
+docker import \
 	--change "ENTRYPOINT [\"/usr/bin/$server-server\"]" \
 	--change "USER 999:999" \
 	--change "WORKDIR /data" \

@@ -8,14 +8,22 @@ import (
 	"testing"
 	"time"
 
-	"github.com/redlatch/redlatch/internal/leaktest"
+	"github.com/redlatch/redlatch/internal/testkit/leaktest"
 )
 
 func TestMain(m *testing.M) { os.Exit(leaktest.Check(m.Run())) }
 
+// containerKind pulls images only if the environment allows it.
+var containerKind = func() Kind {
+	if defaultKind() == Containers {
+		return Containers
+	}
+	return Debian
+}()
+
 var (
-	realKinds    = []Kind{Containers, Process}
-	managedKinds = []Kind{Containers, Process, Embedded}
+	realKinds = []Kind{containerKind, Process}
+	allKinds  = []Kind{containerKind, Process, Embedded}
 )
 
 // forEachKind runs test on each of the kinds that this machine has.
@@ -32,7 +40,7 @@ func forEachKind(t *testing.T, kinds []Kind, test func(t *testing.T, kind Kind))
 
 func needKind(t *testing.T, kind Kind) {
 	t.Helper()
-	if _, err := chooseKind(t.Context(), kind, request{count: 1}); err != nil {
+	if err := kind.check(t.Context(), request{}); err != nil {
 		Skipf(t, "%v", err)
 	}
 }

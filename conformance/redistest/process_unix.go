@@ -21,11 +21,7 @@ import (
 type processBackend struct{}
 
 func (processBackend) check(_ context.Context, req request) error {
-	_, err := findProgram(cmp.Or(req.image, defaultImage()))
-	if err != nil && req.image != "" && len(installedPrograms()) > 0 {
-		// A server is installed, but not the requested version.
-		return fmt.Errorf("%w: %w", err, ErrUnsupported)
-	}
+	_, err := findProgram(req.image)
 	return err
 }
 
@@ -100,7 +96,7 @@ func (p *process) run() error {
 	}
 	defer log.Close()
 
-	cmd := exec.Command(p.program.path, p.spec.args(p.program.version)...)
+	cmd := exec.Command(p.program.path, p.spec.args()...)
 	cmd.Dir = p.dir
 	cmd.Stdout, cmd.Stderr = log, log
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true} // Ctrl-C is for our process to handle

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 )
 
@@ -19,7 +20,7 @@ const primaryName = "redlatch"
 
 // OpenSentinel is like [Open] for a [Sentinel] deployment that is ready to fail over.
 func OpenSentinel(ctx context.Context, cfg *Config) (*Sentinel, error) {
-	data, err := newGroup(ctx, cfg, request{count: 6, linked: true})
+	data, err := newGroup(ctx, cfg, request{linked: true})
 	if err != nil {
 		return nil, err
 	}
@@ -74,7 +75,7 @@ func checkReplicating(ctx context.Context, replica *Server) error {
 // shortenSentinelTimers makes a sentinel notice changed roles within a second instead of ten. It also
 // disables TILT mode, which suspends failovers for 30 s after the machine has stalled for 2 s.
 func shortenSentinelTimers(ctx context.Context, sentinel *Server) error {
-	if isRedis6(sentinel.version) {
+	if strings.HasPrefix(sentinel.version, "redis 6.") {
 		return nil // it lacks this command
 	}
 	_, err := send(ctx, sentinel.Addr(),

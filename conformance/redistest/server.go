@@ -10,8 +10,7 @@ import (
 
 // A Server is a running server into which tests can inject faults.
 //
-// The fault methods are safe for concurrent use, and return once the fault has taken effect. They
-// return [ErrUnsupported] unless [Server.CanFault] is true.
+// The fault methods are safe for concurrent use, and return once the fault has taken effect.
 type Server struct {
 	spec        spec
 	version     string
@@ -84,9 +83,6 @@ func (s *Server) Kind() Kind { return s.spec.Kind }
 // Version returns the server's name and version, such as "redis 7.0.15" or "valkey 8.1.1".
 func (s *Server) Version() string { return s.version }
 
-// CanFault reports whether the server can be paused, killed and restarted. [Given] servers cannot.
-func (s *Server) CanFault() bool { return s.Kind() != Given }
-
 // Real reports whether the server is Redis or Valkey, as opposed to miniredis, which lacks ACLs,
 // replication and some commands.
 func (s *Server) Real() bool { return s.Kind() != Embedded }
@@ -139,9 +135,6 @@ func (s *Server) inject(ctx context.Context, name string, fault func() error) er
 	defer s.mu.Unlock()
 
 	err := ctx.Err()
-	if !s.CanFault() {
-		err = ErrUnsupported
-	}
 	if err == nil {
 		err = fault()
 	}

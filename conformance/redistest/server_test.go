@@ -8,7 +8,7 @@ import (
 )
 
 func TestPausedServerRepliesOnlyAfterResume(t *testing.T) {
-	forEachKind(t, managedKinds, func(t *testing.T, kind Kind) {
+	forEachKind(t, allKinds, func(t *testing.T, kind Kind) {
 		servers := Start(t, 2, &Config{Kind: kind})
 		Do(t, servers[0].Pause)
 		Do(t, servers[0].Pause)
@@ -33,7 +33,7 @@ func TestPausedServerRepliesOnlyAfterResume(t *testing.T) {
 }
 
 func TestKilledServerRestartsWithItsData(t *testing.T) {
-	forEachKind(t, managedKinds, func(t *testing.T, kind Kind) {
+	forEachKind(t, allKinds, func(t *testing.T, kind Kind) {
 		testKillAndRestart(t, Start(t, 1, &Config{Kind: kind, AppendOnly: true})[0])
 	})
 }
@@ -57,7 +57,7 @@ func testKillAndRestart(t *testing.T, s *Server) {
 
 // Docker Desktop and rootless engines publish ports instead of sharing the host's network.
 func TestContainerWorksWithPublishedPort(t *testing.T) {
-	needKind(t, Containers)
+	needKind(t, containerKind)
 	original := findEngine
 	t.Cleanup(func() { findEngine = original })
 	findEngine = func() (engine, error) {
@@ -66,14 +66,14 @@ func TestContainerWorksWithPublishedPort(t *testing.T) {
 		return found, err
 	}
 
-	testKillAndRestart(t, Start(t, 1, &Config{Kind: Containers, AppendOnly: true})[0])
-	if _, err := OpenCluster(t.Context(), &Config{Kind: Containers}); !errors.Is(err, ErrUnsupported) {
+	testKillAndRestart(t, Start(t, 1, &Config{Kind: containerKind, AppendOnly: true})[0])
+	if _, err := OpenCluster(t.Context(), &Config{Kind: containerKind}); !errors.Is(err, ErrUnsupported) {
 		t.Errorf("OpenCluster = %v; want ErrUnsupported", err)
 	}
 }
 
 func TestRestartLosesDataByDefault(t *testing.T) {
-	forEachKind(t, managedKinds, func(t *testing.T, kind Kind) {
+	forEachKind(t, allKinds, func(t *testing.T, kind Kind) {
 		s := Start(t, 1, &Config{Kind: kind})[0]
 		wantReply(t, s, "OK", "SET", "key", "value")
 		Do(t, s.Restart)
@@ -109,9 +109,9 @@ func TestArgsReachTheServer(t *testing.T) {
 
 func TestImagesHaveTheirVersions(t *testing.T) {
 	t.Parallel()
-	needKind(t, Containers)
+	needKind(t, containerKind)
 	for _, image := range stableImages {
-		if s := Start(t, 1, &Config{Kind: Containers, Image: image})[0]; !image.matches(s.Version()) {
+		if s := Start(t, 1, &Config{Kind: containerKind, Image: image})[0]; !image.matches(s.Version()) {
 			t.Errorf("image %s runs %s", image, s.Version())
 		}
 	}

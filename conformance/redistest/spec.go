@@ -8,8 +8,7 @@ import (
 // A spec describes one server. At most one of cluster, replicaOf and sentinelOf is set.
 type spec struct {
 	Config
-	index int // among the servers that are started together
-	port  int
+	port int
 
 	cluster    bool
 	replicaOf  int // the primary's port
@@ -24,7 +23,7 @@ func loopbackAddr(port int) string { return "127.0.0.1:" + strconv.Itoa(port) }
 const sentinelFile = "sentinel.conf"
 
 // args returns the server's command line. The server keeps its data in its working directory.
-func (s spec) args(version string) []string {
+func (s spec) args() []string {
 	if s.sentinelOf != 0 {
 		return []string{sentinelFile, "--sentinel"}
 	}
@@ -34,9 +33,6 @@ func (s spec) args(version string) []string {
 	// Replicate without delay, so that a Sentinel deployment is ready quickly.
 	args = append(args, "--repl-diskless-sync", "yes", "--repl-diskless-sync-delay", "0")
 
-	if !isRedis6(version) { // which always allows DEBUG, and does not know this flag
-		args = append(args, "--enable-debug-command", "local")
-	}
 	if s.AppendOnly {
 		// With the default of "everysec", writes are buffered during an fsync, and killing the
 		// process can lose some that were acknowledged. With "no", each is written before its reply.

@@ -4,14 +4,12 @@ import (
 	"context"
 	"errors"
 	"os"
+	"slices"
 	"testing"
 	"time"
 )
 
-// Start starts n servers and stops them when the test ends. It skips the test if the available kind
-// of server does not support cfg, and fails it on any other error.
-//
-// [Given] servers are shared between tests and never emptied, so a test should use unique keys.
+// Start starts n servers and stops them when the test ends. It fails the test if they cannot be started.
 func Start(tb testing.TB, n int, cfg *Config) []*Server {
 	tb.Helper()
 	g, err := Open(tb.Context(), n, cfg)
@@ -59,32 +57,14 @@ func closeAfterTest(tb testing.TB, g *Group) {
 	})
 }
 
-// Images returns those of [Redis70], [Redis80] and [Valkey81] that [Start] can provide, for tests
-// that run on each. If REDLATCH_IMAGE is set, it returns only that image. If there is no choice of
-// server, it returns one empty Image.
-func Images(tb testing.TB) []Image {
-	tb.Helper()
-	if image := defaultImage(); image != "" {
-		return []Image{image}
-	}
-	kind, err := chooseKind(tb.Context(), "", request{count: 1})
-	if err != nil {
-		tb.Fatal(err)
-	}
-
-	var available []Image
-	for _, image := range stableImages {
-		err := backends[kind].check(tb.Context(), request{count: 1, image: image})
-		if err == nil {
-			available = append(available, image)
-		} else if containersRequired() {
-			tb.Fatalf("redistest: %v", err)
-		}
-	}
-	if len(available) == 0 {
+// Images returns [Redis70], [Redis80] and [Valkey81], for tests that run on each. If REDLATCH_IMAGE is set, or
+// the servers do not run in containers, it returns only the default, as an empty Image.
+func Images(testing.TB) []Image {
+	inContainers := defaultKind() == Containers || defaultKind() == Debian
+	if !inContainers || defaultImage() != "" {
 		return []Image{""}
 	}
-	return available
+	return slices.Clone(stableImages)
 }
 
 // Do injects a fault, and fails the test if that is not possible. It also works in a cleanup function.
@@ -99,16 +79,6 @@ func Do(tb testing.TB, fault func(context.Context) error) {
 	}
 }
 
-// NeedFaults skips the test unless all the servers can be paused, killed and restarted.
-func NeedFaults(tb testing.TB, servers []*Server) {
-	tb.Helper()
-	for _, s := range servers {
-		if !s.CanFault() {
-			Skipf(tb, "the servers in REDLATCH_ADDRS cannot be paused, killed or restarted")
-		}
-	}
-}
-
 // NeedReal skips the test if any of the servers is miniredis.
 func NeedReal(tb testing.TB, servers []*Server) {
 	tb.Helper()
@@ -119,14 +89,12 @@ func NeedReal(tb testing.TB, servers []*Server) {
 	}
 }
 
-// Skipf skips a test that the available servers cannot run. If REDLATCH_REQUIRED is containers, it
-// fails the test instead, so that CI cannot lose tests unnoticed.
+// Skipf skips a test that this machine cannot run. If the environment variable CI is set, it fails the test
+// instead, so that tests are not lost unnoticed.
 func Skipf(tb testing.TB, format string, args ...any) {
 	tb.Helper()
-	if containersRequired() {
-		tb.Fatalf("REDLATCH_REQUIRED forbids skipping: "+format, args...)
+	if os.Getenv("CI") != "" {
+		tb.Fatalf("tests may not be skipped while CI is set: "+format, args...)
 	}
 	tb.Skipf(format, args...)
 }
-
-func containersRequired() bool { return Kind(os.Getenv("REDLATCH_REQUIRED")) == Containers }

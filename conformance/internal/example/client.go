@@ -5,13 +5,17 @@ package example
 import (
 	"context"
 	"errors"
+	"fmt"
 	"sync"
 
-	"github.com/redlatch/redlatch/internal/resp"
+	"github.com/redlatch/redlatch/internal/testkit/resp"
 )
 
 // ErrClientClosed is the error of a Client that has been closed.
 var ErrClientClosed = errors.New("example: the client is closed")
+
+// A ReplyError is an error reply from the server.
+type ReplyError = resp.Error
 
 // A Client is a minimal Redis client with a pool of connections. It is safe for concurrent use.
 type Client struct {
@@ -25,20 +29,20 @@ type Client struct {
 // NewClient returns a client for the server at addr.
 func NewClient(addr string) *Client { return &Client{addr: addr} }
 
-// Do sends a command and returns its reply. An error reply is returned as the error.
+// Do sends a command and returns its reply. An error reply is returned as an error that wraps a [ReplyError].
 func (c *Client) Do(ctx context.Context, command []string) (any, error) {
 	replies, err := c.Pipeline(ctx, [][]string{command})
 	if err != nil {
 		return nil, err
 	}
 	if err, isError := replies[0].(error); isError {
-		return nil, err
+		return nil, fmt.Errorf("example: %s: %w", command[0], err)
 	}
 	return replies[0], nil
 }
 
 // Pipeline sends commands on a connection that nothing else is using, and returns their replies. An error
-// reply is an element of type error.
+// reply is an element of type [ReplyError].
 func (c *Client) Pipeline(ctx context.Context, commands [][]string) ([]any, error) {
 	conn, err := c.takeIdle()
 	if conn == nil && err == nil {
@@ -53,7 +57,7 @@ func (c *Client) Pipeline(ctx context.Context, commands [][]string) ([]any, erro
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if err != nil || c.closed {
-		conn.Close()
+		conn.Close() // after a timeout it may be dead, or deliver the late reply to another call
 	} else {
 		c.idle = append(c.idle, conn)
 	}

@@ -4,6 +4,7 @@ package main
 
 import (
 	"bufio"
+	"cmp"
 	"net"
 	"os"
 	"os/exec"
@@ -26,18 +27,18 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-func command(args ...string) *exec.Cmd {
+func command(kind redistest.Kind, args ...string) *exec.Cmd {
 	cmd := exec.Command(os.Args[0], args...)
-	cmd.Env = append(os.Environ(), runMainVariable+"=1")
+	cmd.Env = append(os.Environ(), runMainVariable+"=1", "REDLATCH_SERVERS="+string(kind))
 	return cmd
 }
 
 func TestCommandGetsAddressesAndSetsTheExitStatus(t *testing.T) {
-	cmd := command("-kind", "embedded", "-n", "2", "--", "sh", "-c", `echo "$REDLATCH_KIND $REDLATCH_ADDRS"; exit 7`)
+	cmd := command(redistest.Embedded, "-n", "2", "--", "sh", "-c", `echo "$REDLATCH_ADDRS"; exit 7`)
 	output, _ := cmd.Output()
 
-	if got := string(output); !strings.HasPrefix(got, "embedded ") || strings.Count(got, "127.0.0.1:") != 2 {
-		t.Errorf("the command printed %q; want the kind and two addresses", got)
+	if got := string(output); strings.Count(got, "127.0.0.1:") != 2 {
+		t.Errorf("the command printed %q; want two addresses", got)
 	}
 	if got := cmd.ProcessState.ExitCode(); got != 7 {
 		t.Errorf("exit status = %d; want 7", got)
@@ -45,7 +46,8 @@ func TestCommandGetsAddressesAndSetsTheExitStatus(t *testing.T) {
 }
 
 func TestServersAreRemovedAfterASignal(t *testing.T) {
-	for _, kind := range []redistest.Kind{redistest.Containers, redistest.Process} {
+	configured := cmp.Or(redistest.Kind(os.Getenv("REDLATCH_SERVERS")), redistest.Containers)
+	for _, kind := range []redistest.Kind{configured, redistest.Process} {
 		for _, signal := range []syscall.Signal{syscall.SIGTERM, syscall.SIGKILL} {
 			t.Run(string(kind)+"/"+signal.String(), func(t *testing.T) {
 				t.Parallel()
@@ -74,7 +76,7 @@ func TestServersAreRemovedAfterASignal(t *testing.T) {
 
 // startIdleCommand runs redistest with a command that waits until the test ends.
 func startIdleCommand(t *testing.T, kind redistest.Kind) (cmd *exec.Cmd, addr string) {
-	cmd = command("-kind", string(kind), "--", "sh", "-c", `echo "$REDLATCH_ADDRS"; read -r _`)
+	cmd = command(kind, "--", "sh", "-c", `echo "$REDLATCH_ADDRS"; read -r _`)
 	stdin, _ := cmd.StdinPipe()
 	stdout, _ := cmd.StdoutPipe()
 	if err := cmd.Start(); err != nil {

@@ -1,16 +1,18 @@
-package example_test
+package redistest_test
 
 import (
 	"testing"
 
 	"github.com/redlatch/redlatch/conformance"
 	"github.com/redlatch/redlatch/conformance/internal/example"
+	"github.com/redlatch/redlatch/conformance/redistest"
 	"github.com/redlatch/redlatch/core"
 )
 
+// This is the test that docs/adapters.md shows.
 func TestConformance(t *testing.T) {
-	t.Parallel()
-	conformance.Run(t, conformance.Addrs(t), func(t *testing.T, addr string) core.Scripter {
+	servers := redistest.Start(t, 3, nil)
+	conformance.Run(t, redistest.Addrs(servers), func(t *testing.T, addr string) core.Scripter {
 		client := example.NewClient(addr)
 		t.Cleanup(client.Close)
 		return example.Scripter{Client: client}
@@ -18,8 +20,8 @@ func TestConformance(t *testing.T) {
 }
 
 func TestConformanceWithOptionalMethods(t *testing.T) {
-	t.Parallel()
-	conformance.Run(t, conformance.Addrs(t), func(t *testing.T, addr string) core.Scripter {
+	servers := redistest.Start(t, 3, nil)
+	conformance.Run(t, redistest.Addrs(servers), func(t *testing.T, addr string) core.Scripter {
 		client := example.NewClient(addr)
 		t.Cleanup(client.Close)
 		return example.FullScripter{Scripter: example.Scripter{Client: client}}
