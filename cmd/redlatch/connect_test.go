@@ -19,6 +19,7 @@ import (
 
 	"github.com/redlatch/redlatch"
 	"github.com/redlatch/redlatch/conformance/redistest"
+	"github.com/redlatch/redlatch/internal/keys"
 )
 
 func TestSourcesOfNodes(t *testing.T) {
@@ -47,6 +48,7 @@ func TestThereIsNoDefaultNode(t *testing.T) {
 }
 
 func TestPasswordsStaySecret(t *testing.T) {
+	const sentinel = "redis+sentinel://" + deadAddr + "?master_name=main"
 	sh := newShell(t, 1)
 	for _, url := range []string{
 		"redis://me:s3cret@" + deadAddr,
@@ -59,10 +61,41 @@ func TestPasswordsStaySecret(t *testing.T) {
 		"redis://me:s3cret@" + deadAddr + "/x",
 		"redis://me:s3cret@" + deadAddr + "?nonsense=1",
 		"http://me:s3cret@" + deadAddr,
+		"redis://me:s3cret:" + deadAddr,
+		"redis://me:12,/s3cret@" + deadAddr,
+		"me:s3cret@redis://" + deadAddr,
+		deadAddr + ",password=s3cret",
+		"unix:///run/redis.sock&password=s3cret",
+		"redis+cluster://" + deadAddr + "/password=s3cret",
+		"redis+cluster://" + deadAddr + "?addr=me:s3cret",
+		"redis+cluster://" + deadAddr + "?addr=me:s3cret%40" + deadAddr,
+		"rediss://" + deadAddr + "?cacert=ca.pem?password=s3cret",
 		"redis+sentinel://" + deadAddr + "?password=s3cret",
+		sentinel + "&password=x&s3cret",
+		sentinel + "&password=x&db=s3cret",
+		sentinel + "&password=x,s3cret",
+		sentinel + "&password=x /s3cret",
+		sentinel + "&addr=s3cret%40" + deadAddr,
+		sentinel + "&addr=redis://me:s3cret%40" + deadAddr,
 	} {
 		if r := sh.withNodes(url).run(`redlatch doctor`).without("s3cret"); r.code == 0 {
 			t.Errorf("doctor succeeded with %s", url)
+		}
+	}
+
+	// These have a URL where something else belongs.
+	for _, command := range []string{
+		`redlatch "$1" ls`,
+		`redlatch doctor "$1"`,
+		`redlatch ls "-n$1"`,
+		`redlatch ls --json --timeout "$1"`,
+		`redlatch ls -N rediss://localhost --cacert="$1"`,
+		`redlatch show job --type "$1"`,
+		`REDLATCH_TIMEOUT="$1" redlatch ls`,
+		`REDLATCH_NODES= REDLATCH_NODES_FILE="$1" redlatch ls`,
+	} {
+		for _, url := range []string{`redis://me:"s3cret @x@` + deadAddr, sentinel + "&password=x@&s3cret"} {
+			sh.run(command, url).expect(64, "[hidden]").without("s3cret")
 		}
 	}
 
@@ -91,7 +124,7 @@ func TestRestartGuardMustMatchOtherClients(t *testing.T) {
 func TestTokenRetentionFlagReachesServer(t *testing.T) {
 	sh := newShell(t, 1)
 	sh.run(`redlatch run --token-retention 2h job -- true`).expect(0)
-	if ttl := sh.redis().TTL(t.Context(), "{"+sh.prefix+"job}:state").Val(); ttl < time.Hour {
+	if ttl := sh.redis().TTL(t.Context(), keys.SiblingPrefix(sh.prefix+"job")+"state").Val(); ttl < time.Hour {
 		t.Errorf("the token is kept for %v, want about 2h", ttl)
 	}
 }
@@ -138,10 +171,15 @@ func TestCluster(t *testing.T) {
 	sh = sh.withNodes("redis+cluster://" + servers[0].Addr())
 	sh.exercise()
 
-	r := sh.run(`redlatch doctor`).without("error:", "unsafe:")
-	for _, server := range servers {
-		r.expect(1, "node 0 ("+server.Addr()+"): ")
+	for _, prefix := range []string{"app:", "app:redlatch", "app{", "app{}", "app}"} {
+		r := sh.run(`redlatch doctor --prefix "$1"`, prefix).without("error:", "unsafe:")
+		for _, server := range servers {
+			r.expect(1, "node 0 ("+server.Addr()+"): ")
+		}
 	}
+
+	// This prefix keeps all locks on one shard.
+	sh.run(`redlatch doctor --prefix {app}:`).expect(1, "node 0 (").without("error:", "unsafe:")
 }
 
 func TestTLS(t *testing.T) {
@@ -156,6 +194,11 @@ func TestTLS(t *testing.T) {
 	sh.run(try, url, "--cert cert.pem").expect(64, "needs both cert and key")
 	sh.run(try, url, "--cacert key.pem").expect(64, "no PEM certificate")
 	sh.run(try, deadAddr, "--cacert cert.pem").expect(64, "does not start with rediss")
+
+	sh.withNodes(url).run(`redlatch doctor`).expect(2, "--cacert", "skip_verify=true")
+	redistest.NeedReal(t, sharedServers)
+	sh.withNodes(url+"?skip_verify=true").run(`redlatch doctor --cert cert.pem --key key.pem`).
+		expect(1, "warning: skip_verify is set")
 }
 
 // startTLSProxy returns the address of a proxy that requires mutual TLS. Both sides use the same self-signed
@@ -215,6 +258,8 @@ func TestInvalidUsageIsExplained(t *testing.T) {
 	sh := newShell(t, 1)
 	for command, want := range map[string]string{
 		`nonsense`:                             `unknown command "nonsense"`,
+		`lss`:                                  "Did you mean this?\n ls\n",
+		`run -c 2147483648 x -- true`:          "the limit is 2147483648",
 		`show`:                                 "show takes one argument",
 		`show ""`:                              "the name of the lock is empty",
 		`show x --type lock`:                   `--type is "lock"`,
@@ -222,7 +267,7 @@ func TestInvalidUsageIsExplained(t *testing.T) {
 		`show x --timeout 1ms`:                 "--timeout is 1ms; it must be at least 10ms",
 		`show x --restart-guard 1s`:            "--restart-guard is 1s; it must be at least 7s",
 		`show x -N redis+sentinel://localhost`: "needs the parameter master_name",
-		`show x -N redis+magic://localhost`:    `ends in "+magic"`,
+		`show x -N redis+magic://localhost`:    "expected +sentinel or +cluster",
 		`ls a b`:                               "quote it",
 		`watch x --interval 1ms`:               "at least 10ms",
 		`run x true`:                           "then --, then a command",
@@ -243,4 +288,16 @@ func TestInvalidUsageIsExplained(t *testing.T) {
 		sh.run("redlatch "+command).expect(64, "redlatch: ", want)
 	}
 	sh.withEnv("REDLATCH_MIN_REPLICAS=many").run(`redlatch ls`).expect(64, "REDLATCH_MIN_REPLICAS")
+}
+
+func TestReservedNameIsInvalidUsage(t *testing.T) {
+	sh := newShell(t, 1).withEnv("REDLATCH_OWNER=me")
+	for _, command := range []string{
+		`run $1 -- true`, `run -s $1 -- true`, `run -c 2 $1 -- true`,
+		`lock $1 --ttl 1h`, `lock $1 --ttl 1h --wait 1h`, `renew $1 --ttl 1h`, `unlock $1`, `unlock $1 --force`,
+		`show $1`, `show $1 --type semaphore`, `watch $1`, `ask $1`, `revoke $1 --holder web`,
+		`ls --prefix $1`, `doctor --prefix $1`,
+	} {
+		sh.run("redlatch "+command, "a:redlatch:b").expect(64, "marks redlatch's own keys")
+	}
 }

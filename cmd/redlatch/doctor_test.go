@@ -36,6 +36,14 @@ func TestDoctorSaysWhatWorksWhileNodesAreDown(t *testing.T) {
 	}
 }
 
+func TestDoctorWorksUnderAnyPrefix(t *testing.T) {
+	sh := newShell(t, 3)
+	redistest.NeedReal(t, sharedServers)
+	for _, prefix := range []string{"", "app:", "app:redlatch", "{app}:", "app{", "app{}"} {
+		sh.run(`redlatch doctor --prefix "$1"`, prefix).expect(1, "Semaphores work").without("error:", "unsafe:")
+	}
+}
+
 func TestDoctorFindsServerListedTwice(t *testing.T) {
 	sh := newShell(t, 2)
 	redistest.NeedReal(t, sharedServers)
@@ -74,8 +82,10 @@ func TestDoctorChecksPermissions(t *testing.T) {
 	sh := newShell(t, 0)
 	server := startServer(t, durable...)
 	allowAll := []any{"ACL", "SETUSER", "app", "reset", "on", ">secret", "~*", "+@all"}
+	ownNamesOnly := "resetkeys ~" + sh.prefix + "*"
 	if server.Do(t.Context(), append(allowAll, "allchannels")...).Err() == nil { // Redis 6.0 has no such rule
 		allowAll = append(allowAll, "allchannels")
+		ownNamesOnly += " resetchannels &" + sh.prefix + "redlatch:*"
 	}
 	sh = sh.withNodes("redis://app:secret@" + server.Options().Addr)
 
@@ -91,7 +101,7 @@ func TestDoctorChecksPermissions(t *testing.T) {
 		{"-publish -subscribe", 1, []string{"warning: scripts cannot run PUBLISH", "warning: cannot subscribe"}},
 		{"-info", 3, []string{"unknown: INFO is denied"}},
 		{"-config", 3, []string{"unknown: CONFIG GET is denied"}},
-		{"resetkeys ~" + sh.prefix + "* ~{" + sh.prefix + "*", 0, nil},
+		{ownNamesOnly, 0, nil},
 	} {
 		command := slices.Clone(allowAll)
 		for rule := range strings.FieldsSeq(tt.rules) {

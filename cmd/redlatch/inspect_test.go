@@ -12,6 +12,7 @@ import (
 
 	"github.com/redlatch/redlatch"
 	"github.com/redlatch/redlatch/conformance/redistest"
+	"github.com/redlatch/redlatch/internal/keys"
 )
 
 // fakeID returns an ID like those of the library, for a client that does not exist.
@@ -56,9 +57,8 @@ func TestShowListsWaitersInOrder(t *testing.T) {
 
 func TestShowCountsPermitsRatherThanHolders(t *testing.T) {
 	sh := newShell(t, 1)
-	pool, err := sh.provider(redlatch.Options{}).Semaphore("pool", 5)
-	check(t, err)
-	_, err = pool.AcquireN(t.Context(), 3)
+	pool := sh.provider(redlatch.Options{}).Semaphore("pool", 5)
+	_, err := pool.AcquireN(t.Context(), 3)
 	check(t, err)
 	sh.run(`redlatch show pool`).expect(0, "using 3 of 5 permits", "permits 3")
 }
@@ -90,11 +90,15 @@ func TestShowAndRevokeOtherLibrarysLock(t *testing.T) {
 }
 
 func TestOtherProgramsKeysAreNotLocks(t *testing.T) {
+	redistest.NeedReal(t, sharedServers) // miniredis hides the code of an error inside a script
 	sh := newShell(t, 1)
 	check(t, sh.redis().RPush(t.Context(), sh.prefix+"list", "x").Err())
-	check(t, sh.redis().RPush(t.Context(), "{"+sh.prefix+"list}:queue", "x").Err())
+	check(t, sh.redis().RPush(t.Context(), keys.SiblingPrefix(sh.prefix+"list")+"queue", "x").Err())
+	for _, key := range []string{"{%sorder}:state", "%sorder:redlatch:state", "%sorder{1}:redlatch:state"} {
+		check(t, sh.redis().HSet(t.Context(), fmt.Sprintf(key, sh.prefix), "token", 1).Err())
+	}
 	sh.run(`redlatch show list`).expect(69, "WRONGTYPE")
-	sh.run(`redlatch ls`).expect(0).without("list")
+	sh.run(`redlatch ls`).expect(0).without("list").without("order")
 }
 
 func TestListFindsLocksWithAnyName(t *testing.T) {
@@ -102,8 +106,7 @@ func TestListFindsLocksWithAnyName(t *testing.T) {
 	locks := sh.provider(redlatch.Options{})
 	var want []string
 	for _, name := range []string{"plain", "a/b c", "{tag}x", "a}b", "{}", "{", "x:", "x::", "x|", "{x}:rw", "ü\n"} {
-		semaphore, err := locks.Semaphore("s"+name, 2)
-		check(t, err)
+		semaphore := locks.Semaphore("s"+name, 2)
 		for lockType, lock := range map[string]redlatch.Locker{
 			"mutex": locks.Mutex(name), "rw": locks.RWMutex(name).RLocker(), "semaphore": semaphore.Locker(),
 		} {
@@ -183,7 +186,7 @@ func TestSemaphoreOnAnotherNodeIsReported(t *testing.T) {
 func TestLockCannotControlOperatorsTerminal(t *testing.T) {
 	sh := newShell(t, 1)
 	const hostile = "\x1b[2J\u009b31m\u202ered\x7f\t"
-	check(t, sh.redis().HSet(t.Context(), "{"+sh.prefix+hostile+"}:state", "token", 1).Err())
+	check(t, sh.redis().HSet(t.Context(), keys.SiblingPrefix(sh.prefix+hostile)+"state", "token", 1).Err())
 
 	for _, id := range []string{hostile, fakeID(hostile)} {
 		sh.setKey(hostile, id, time.Hour)
@@ -209,7 +212,7 @@ func TestWatchPrintsChangesAndRidesOutOutage(t *testing.T) {
 
 	network.Refuse()
 	network.Cut()
-	watch.await("node 0")
+	watch.await(`lock "job": node 0`) // its type is unknown now
 	first.finish()
 	sh.hold("--label second job")
 	network.Accept()

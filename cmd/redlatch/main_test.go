@@ -28,7 +28,7 @@ import (
 	"github.com/redlatch/redlatch"
 	"github.com/redlatch/redlatch/adapters/goredis"
 	"github.com/redlatch/redlatch/conformance/redistest"
-	"github.com/redlatch/redlatch/internal/proxy"
+	"github.com/redlatch/redlatch/internal/testkit/proxy"
 )
 
 const (
@@ -54,8 +54,6 @@ func TestMain(m *testing.M) {
 }
 
 func setUpAndRun(m *testing.M) (err error) {
-	// Some tests reconfigure their servers, which they must not do to given ones.
-	os.Unsetenv("REDLATCH_ADDRS")
 	group, err := redistest.Open(context.Background(), 3, nil)
 	if err != nil {
 		return err

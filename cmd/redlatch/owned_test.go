@@ -25,7 +25,7 @@ func TestOwnedLockSpansProcesses(t *testing.T) {
 			}
 
 			sh.run(`redlatch lock deploy --ttl 1h --wait 1h`).expect(73, "same owner")
-			sh.run(`redlatch run -n deploy -- true`).expect(75, `held by owner "build-1"`)
+			sh.run(`redlatch run -n deploy -- true`).expect(75, "held as an owned lock")
 			for _, command := range []string{"lock --ttl 1h", "renew --ttl 1h", "unlock"} {
 				sh.run(`redlatch $1 deploy --owner build-2 --json`, command).expect(75, `"code":75,"owner":"build-1"`)
 			}

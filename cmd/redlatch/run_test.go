@@ -54,14 +54,14 @@ func TestRunAcquiresEachTypeOfLock(t *testing.T) {
 
 	sh.hold("-c 2 pool")
 	sh.hold("-c 2 pool")
-	sh.run(`redlatch run -n -c 2 pool -- true`).expect(75, "2 of 2 permits")
+	sh.run(`redlatch run -n -c 2 pool -- true`).expect(75, "too few permits are free")
 }
 
 func TestRunReportsHeldLock(t *testing.T) {
 	sh := newShell(t, 1)
 	sh.hold("--label first job")
 
-	sh.run(`redlatch run -n job -- echo ran`).expect(75, `not acquired: mutex "job" is held by first`).without("ran")
+	sh.run(`redlatch run -n job -- echo ran`).expect(75, `not acquired: mutex "job": held by "first" for`).without("ran")
 	sh.run(`redlatch run -w 3 job -- true`).expect(75, "not acquired")
 	sh.run(`redlatch run -n -E 9 job -- true`).expect(9)
 	sh.run(`redlatch run -n --json job -- true`).expect(75, `{"error":"not acquired`, `"code":75}`)
@@ -164,7 +164,7 @@ func TestFailedReleaseKeepsCommandsExitCode(t *testing.T) {
 func TestHoldAtLeastOutlastsCommandAndExpiry(t *testing.T) {
 	sh := newShell(t, 1)
 	sh.run(`redlatch run --label cron --hold-at-least 1h job -- true`).expect(0)
-	sh.run(`redlatch run -n job -- true`).expect(75, "released by cron, but locked for its minimum hold time")
+	sh.run(`redlatch run -n job -- true`).expect(75, `released by "cron"`, "minimum hold time")
 	sh.run(`redlatch show job`).expect(0, "(minimum hold time)")
 	if ttl := sh.redis().TTL(t.Context(), sh.prefix+"job").Val(); ttl < 30*time.Minute {
 		t.Errorf("the lock is kept for %v, want about 1h", ttl)

@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/redlatch/redlatch/internal/proxy"
+	"github.com/redlatch/redlatch/internal/testkit/proxy"
 )
 
 // stubbornScript ignores SIGTERM, and starts a daemon that does too. Both have the file "resource" locked with

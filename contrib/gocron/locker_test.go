@@ -180,10 +180,7 @@ func TestLockerOutwaitsStrayRequestWithoutDelayingNextRun(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		node := &redlatchtest.Node{}
 		locks := redlatchtest.New(t, nil, node)
-		stray, err := locks.Mutex("report").With(redlatch.LockOptions{TTL: 15 * time.Second})
-		if err != nil {
-			t.Fatal(err)
-		}
+		stray := locks.Mutex("report").With(redlatch.LockOptions{TTL: 15 * time.Second})
 		if _, err := stray.TryLock(t.Context()); err != nil {
 			t.Fatal(err)
 		}

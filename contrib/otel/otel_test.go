@@ -22,7 +22,7 @@ import (
 	"github.com/redlatch/redlatch"
 	"github.com/redlatch/redlatch/contrib/otel"
 	"github.com/redlatch/redlatch/election"
-	"github.com/redlatch/redlatch/internal/leaktest"
+	"github.com/redlatch/redlatch/internal/testkit/leaktest"
 	"github.com/redlatch/redlatch/observe"
 	"github.com/redlatch/redlatch/redlatchtest"
 )
@@ -225,10 +225,7 @@ func TestFailedReleaseIsRecorded(t *testing.T) {
 
 func TestFixedTTLIsNeitherStuckNorLost(t *testing.T) {
 	withFixture(t, func(f *fixture) {
-		mutex, err := f.locks.Mutex("digest").With(redlatch.LockOptions{TTL: time.Minute})
-		if err != nil {
-			f.Fatal(err)
-		}
+		mutex := f.locks.Mutex("digest").With(redlatch.LockOptions{TTL: time.Minute})
 		f.lock(mutex)
 		time.Sleep(50 * time.Second)
 		f.wantMetrics("held{exclusive,digest,mutex} 1", "oldest_lease{exclusive,digest,mutex} 0")

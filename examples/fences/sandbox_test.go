@@ -50,7 +50,7 @@ func (b *sandbox) find(program string) string {
 		}
 	}
 
-	if os.Getenv("REDLATCH_REQUIRED") != "" {
+	if os.Getenv("CI") != "" {
 		b.t.Fatalf("%s is not installed", program)
 	}
 	b.t.Skipf("%s is not installed", program)

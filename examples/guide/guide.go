@@ -62,10 +62,7 @@ func publish(ctx context.Context, locks *redlatch.Provider, save func(context.Co
 }
 
 func refreshSession(ctx context.Context, session *redlatch.Mutex, refresh Work) error {
-	mutex, err := session.With(redlatch.LockOptions{TTL: 2 * time.Second})
-	if err != nil {
-		return err
-	}
+	mutex := session.With(redlatch.LockOptions{TTL: 2 * time.Second})
 	return redlatch.Do(ctx, mutex, func(ctx context.Context) error {
 		lease, _ := redlatch.FromContext(ctx)
 		if err := lease.Extend(ctx, 10*time.Second); err != nil {
@@ -89,10 +86,7 @@ func readThenUpdate(ctx context.Context, locks *redlatch.Provider, read, update 
 }
 
 func printJob(ctx context.Context, locks *redlatch.Provider, printOn func(context.Context, int) error) error {
-	printers, err := locks.Semaphore("printers", 3)
-	if err != nil {
-		return err
-	}
+	printers := locks.Semaphore("printers", 3)
 	return redlatch.Do(ctx, printers.Locker(), func(ctx context.Context) error {
 		permit, _ := redlatch.FromContext(ctx)
 		return printOn(ctx, permit.Slot()) // 0, 1 or 2, and different for each holder
@@ -116,37 +110,35 @@ func transfer(ctx context.Context, locks *redlatch.Provider, from, to string, mo
 }
 
 func beginDeployment(ctx context.Context, locks *redlatch.Provider, pipeline, commit string) error {
-	_, err := owned.New(locks.Client(), "deploy/prod").Acquire(ctx, pipeline, time.Hour, []byte(commit))
+	ctx, cancel := context.WithTimeout(ctx, 10*time.Minute)
+	defer cancel()
+	_, err := locks.OwnedLock("deploy/prod").Acquire(ctx, pipeline, time.Hour, []byte(commit))
 
 	var held *owned.HeldError
-	switch {
-	case !errors.As(err, &held):
-		return err
-	case held.SameOwner:
+	if errors.As(err, &held) && held.SameOwner {
 		return nil // an earlier run of this step acquired the lock
-	default:
-		return fmt.Errorf("%s is deploying %s", held.Holder.Owner, held.Holder.Data)
 	}
+	return err
 }
 
 func endDeployment(ctx context.Context, locks *redlatch.Provider, pipeline string) error {
-	return owned.New(locks.Client(), "deploy/prod").Release(ctx, pipeline)
+	return locks.OwnedLock("deploy/prod").Release(ctx, pipeline)
 }
 
 func runScheduler(ctx context.Context, locks *redlatch.Provider, schedule Work) error {
 	return election.Run(ctx, locks.Mutex("scheduler"), schedule)
 }
 
-// sendDigest may be called at any time by any replica. It sends at most one digest an hour.
-func sendDigest(ctx context.Context, locks *redlatch.Provider, send Work) error {
-	lease, err := redlatch.HoldAtLeast(locks.Mutex("digest"), time.Hour).TryLock(ctx)
+// runOncePerTick is called by every replica at each tick of a schedule, and runs the job on one of them.
+func runOncePerTick(ctx context.Context, mutex *redlatch.Mutex, period time.Duration, job Work) error {
+	lease, err := redlatch.HoldAtLeast(mutex, period/2).TryLock(ctx)
 	if errors.Is(err, redlatch.ErrNotAcquired) {
-		return nil // it is being sent, or was sent less than an hour ago
+		return nil // another replica has this tick
 	}
 	if err != nil {
 		return err
 	}
-	return lease.Run(ctx, send)
+	return lease.Run(ctx, job)
 }
 
 func shutDown(locks *redlatch.Provider) error {

@@ -163,10 +163,7 @@ func TestConcurrentPrintJobsGetDifferentPrinters(t *testing.T) {
 
 func TestTranscodingsOverlapOnlyIfTheyFit(t *testing.T) {
 	withTwoProcesses(t, func(t *testing.T, a, _ *redlatch.Provider, _ *redlatchtest.Node) {
-		memory, err := a.Semaphore("memory", 16)
-		if err != nil {
-			t.Fatal(err)
-		}
+		memory := a.Semaphore("memory", 16)
 		for gigabytes, want := range map[int]int{8: 1, 9: 2} {
 			job := func() error { return transcode(t.Context(), memory, gigabytes, workFor(time.Second)) }
 			if seconds := timeConcurrently(t, job, job); seconds != want {
@@ -193,7 +190,7 @@ func TestDeploymentOutlivesTheProcessThatBeganIt(t *testing.T) {
 		check(t, a.Close())
 
 		check(t, beginDeployment(t.Context(), b, "pipeline-1", "f00d"))
-		wantMessage(t, beginDeployment(t.Context(), b, "pipeline-2", "beef"), "pipeline-1 is deploying f00d")
+		wantMessage(t, beginDeployment(t.Context(), b, "pipeline-2", "beef"), `held by "pipeline-1"`)
 		check(t, endDeployment(t.Context(), b, "pipeline-1"))
 		check(t, beginDeployment(t.Context(), b, "pipeline-2", "beef"))
 	})

@@ -3,10 +3,12 @@ package guide
 import (
 	"context"
 	"fmt"
+	"maps"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -42,6 +44,47 @@ func TestReadmeCodeRuns(t *testing.T) {
 		}
 	}
 }
+
+// The root module has no Redis client, so its own tests run its examples on fake nodes.
+func TestExamplesOfTheRootPackageRunOnRealServers(t *testing.T) {
+	t.Parallel()
+	servers := redistest.Start(t, 3, nil)
+	setup := fmt.Sprintf(realExampleSetup, servers[0].Addr(), servers[1].Addr(), servers[2].Addr())
+	dir := writeModule(t, map[string]string{
+		"example_test.go": readFile(t, repoRoot, "example_test.go"),
+		"setup_test.go":   setup,
+	})
+
+	if out := runIn(t, dir, "go", "test", "-mod=mod", "-v"); !strings.Contains(out, "--- PASS: ExampleOwnedLock") {
+		t.Errorf("the examples have not run:\n%s", out)
+	}
+}
+
+const realExampleSetup = `package redlatch_test
+
+import (
+	"database/sql"
+	"net/http"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/redlatch/redlatch"
+	adapter "github.com/redlatch/redlatch/adapters/goredis"
+)
+
+var (
+	client1 = redis.NewClient(&redis.Options{Addr: %q})
+	client2 = redis.NewClient(&redis.Options{Addr: %q})
+	client3 = redis.NewClient(&redis.Options{Addr: %q})
+	client  = client1
+
+	goredis  = struct{ New func(adapter.Client) *adapter.Scripter }{adapter.New}
+	locks, _ = redlatch.New(nil, goredis.New(client))
+
+	db     *sql.DB
+	server http.Server
+)
+`
 
 const fragmentProgram = `
 func fragment(ctx context.Context, client *redis.Client, locks *redlatch.Provider,
@@ -90,35 +133,47 @@ func wrapFragment(fragment string) (source string) {
 }
 
 func runProgram(t *testing.T, source string) {
+	dir := writeModule(t, map[string]string{"main.go": source})
+	program := filepath.Join(dir, "program.exe")
+	runIn(t, dir, "go", "build", "-mod=mod", "-ldflags=-s -w", "-o", program)
+	runIn(t, dir, program)
+}
+
+// writeModule writes a module with the given sources, by file name, and returns its folder.
+func writeModule(t *testing.T, files map[string]string) string {
 	root, err := filepath.Abs(repoRoot)
 	if err != nil {
 		t.Fatal(err)
 	}
 
-	// The program gets the adapter that it imports, and with it the oldest client that the adapter supports.
-	goMod := fmt.Sprintf("module example.com/program\nrequire %s v0.0.0\nreplace %[1]s => %q\n", modulePath, root)
-	var goSum string
-	for _, match := range regexp.MustCompile(`/(adapters/\w+)"`).FindAllStringSubmatch(source, -1) {
+	// The module gets the adapter that it imports, and with it the oldest client that the adapter supports.
+	sources := strings.Join(slices.Collect(maps.Values(files)), "\n")
+	files["go.mod"] = fmt.Sprintf("module example.com/program\nrequire %s v0.0.0\nreplace %[1]s => %q\n", modulePath, root)
+	for _, match := range regexp.MustCompile(`/(adapters/\w+)"`).FindAllStringSubmatch(sources, -1) {
 		adapter, dir := modulePath+"/"+match[1], filepath.Join(root, match[1])
-		goMod += fmt.Sprintf("require %s v0.0.0\nreplace %[1]s => %q\n", adapter, dir)
-		goSum += readFile(t, dir, "go.sum")
+		files["go.mod"] += fmt.Sprintf("require %s v0.0.0\nreplace %[1]s => %q\n", adapter, dir)
+		files["go.sum"] += readFile(t, dir, "go.sum")
 	}
 
 	dir := t.TempDir()
-	for name, content := range map[string]string{"main.go": source, "go.mod": goMod, "go.sum": goSum} {
+	for name, content := range files {
 		if err := os.WriteFile(filepath.Join(dir, name), []byte(content), 0o600); err != nil {
 			t.Fatal(err)
 		}
 	}
+	return dir
+}
 
+// runIn runs a command that must succeed, and returns its output.
+func runIn(t *testing.T, dir string, args ...string) string {
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute) // mostly for compiling
 	defer cancel()
-	program := filepath.Join(dir, "program.exe")
-	for _, args := range [][]string{{"go", "build", "-mod=mod", "-ldflags=-s -w", "-o", program}, {program}} {
-		cmd := exec.CommandContext(ctx, args[0], args[1:]...)
-		cmd.Dir, cmd.Env = dir, append(os.Environ(), "GOWORK=off")
-		if out, err := cmd.CombinedOutput(); err != nil {
-			t.Fatalf("%v: %v\n%s\n%s", args, err, out, source)
-		}
+
+	cmd := exec.CommandContext(ctx, args[0], args[1:]...)
+	cmd.Dir, cmd.Env = dir, append(os.Environ(), "GOWORK=off")
+	out, err := cmd.CombinedOutput()
+	if err != nil {
+		t.Fatalf("%v: %v\n%s", args, err, out)
 	}
+	return string(out)
 }

@@ -18,18 +18,21 @@ import (
 
 func TestDigestIsSentOnceAnHour(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		locks := redlatchtest.New(t, nil)
+		mutex := redlatchtest.New(t, nil).Mutex("digest")
 		sent := 0
 		send := func(context.Context) error { sent++; return nil }
 
-		for range 150 {
-			if err := sendDigest(t.Context(), locks, send); err != nil {
-				t.Fatal(err)
+		for range 24 {
+			for range 3 { // replicas, whose clocks are a minute apart
+				if err := runOncePerTick(t.Context(), mutex, time.Hour, send); err != nil {
+					t.Fatal(err)
+				}
+				time.Sleep(time.Minute)
 			}
-			time.Sleep(time.Minute)
+			time.Sleep(57 * time.Minute)
 		}
-		if sent != 3 {
-			t.Errorf("sent %d digests in 150 minutes, want 3", sent)
+		if sent != 24 {
+			t.Errorf("sent %d digests in a day, want 24", sent)
 		}
 	})
 }
@@ -52,7 +55,6 @@ func TestCompactionStopsWhenRedisFails(t *testing.T) {
 
 func TestLocksWorkWhileOneOfThreeServersHangs(t *testing.T) {
 	servers := redistest.Start(t, 3, nil)
-	redistest.NeedFaults(t, servers)
 
 	var clients []*redis.Client
 	for _, server := range servers {

@@ -21,13 +21,12 @@ func leakLease(ctx context.Context, locks *redlatch.Provider) error {
 	return err
 }
 
-func lockForAMinute(ctx context.Context, locks *redlatch.Provider) error {
-	mutex, err := locks.Mutex("reminder").With(redlatch.LockOptions{TTL: time.Minute})
+func remindAtMostOnceAMinute(ctx context.Context, locks *redlatch.Provider, remind Work) error {
+	lease, err := redlatch.HoldAtLeast(locks.Mutex("reminder"), time.Minute).TryLock(ctx)
 	if err != nil {
 		return err
 	}
-	_, err = mutex.TryLock(ctx) // right: expires after a minute
-	return err
+	return lease.Run(ctx, remind) // right: released now, and free after a minute
 }
 
 //nolint:errcheck // this is how the library is commonly used

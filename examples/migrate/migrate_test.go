@@ -36,9 +36,12 @@ func newProvider(t *testing.T, nodes ...redlatch.Scripter) *redlatch.Provider {
 	return locks
 }
 
-func TestOnlyAFixedTTLFreesAnUnreleasedLock(t *testing.T) {
+func TestMinimumHoldEndsButALeakedLeaseDoesNot(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		locks := newProvider(t, &redlatchtest.Node{})
+		lockForAMinute := func(ctx context.Context, locks *redlatch.Provider) error {
+			return remindAtMostOnceAMinute(ctx, locks, func(context.Context) error { return nil })
+		}
 		for _, lock := range []func(context.Context, *redlatch.Provider) error{lockForAMinute, leakLease} {
 			if err := lock(t.Context(), locks); err != nil {
 				t.Fatal(err)

@@ -16,7 +16,6 @@ import (
 
 	"github.com/redlatch/redlatch"
 	"github.com/redlatch/redlatch/conformance/redistest"
-	"github.com/redlatch/redlatch/owned"
 )
 
 var pools = map[string]func(t *testing.T, addr string) redsyncredis.Pool{
@@ -83,10 +82,7 @@ func testExclusion(t *testing.T, processes ...*redlatch.Provider) {
 
 func testOtherKinds(t *testing.T, a, b *redlatch.Provider) {
 	semaphore := func(locks *redlatch.Provider) redlatch.Locker {
-		s, err := locks.Semaphore("permit", 1)
-		if err != nil {
-			t.Fatal(err)
-		}
+		s := locks.Semaphore("permit", 1)
 		return s.Locker()
 	}
 
@@ -107,16 +103,15 @@ func testOtherKinds(t *testing.T, a, b *redlatch.Provider) {
 		}
 	}
 
-	if _, err := owned.New(a.Client(), "deploy").Acquire(t.Context(), "ada", time.Minute, []byte("data")); err != nil {
+	if _, err := a.OwnedLock("deploy").TryAcquire(t.Context(), "ada", time.Minute, []byte("data")); err != nil {
 		t.Fatal(err)
 	}
-	if record, err := owned.New(b.Client(), "deploy").ForceRelease(t.Context()); string(record.Data) != "data" {
+	if record, err := b.OwnedLock("deploy").ForceRelease(t.Context()); string(record.Data) != "data" {
 		t.Errorf("ForceRelease = %+v, %v; want ada's record", record, err)
 	}
 }
 
 func testOutage(t *testing.T, locks *redlatch.Provider, servers []*redistest.Server) {
-	redistest.NeedFaults(t, servers)
 	redistest.Do(t, servers[0].Kill)
 	redistest.Do(t, servers[1].Kill)
 

@@ -40,7 +40,7 @@ var incidents = []struct {
 			s.mutex(1, "export").TryLock(s.ctx)
 
 			// A lock is left to expire on purpose, and refuses everyone until then.
-			digest, _ := s.mutex(0, "digest").With(redlatch.LockOptions{TTL: 12 * time.Minute})
+			digest := s.mutex(0, "digest").With(redlatch.LockOptions{TTL: 12 * time.Minute})
 			s.startHolding(digest, time.Hour)
 			s.every(time.Minute, func() { s.hold(redlatch.Within(s.mutex(1, "digest"), 0), time.Second) })
 

@@ -23,7 +23,7 @@ const (
 
 func findProgram(t *testing.T, name string) string {
 	path, err := exec.LookPath(name)
-	if err != nil && os.Getenv("REDLATCH_REQUIRED") != "" {
+	if err != nil && os.Getenv("CI") != "" {
 		t.Fatal(err)
 	}
 	if err != nil {

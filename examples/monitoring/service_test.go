@@ -78,10 +78,7 @@ func (s *service) startElection(locks *redlatch.Provider) {
 }
 
 func (s *service) startWorkers(locks *redlatch.Provider) {
-	pool, err := locks.Semaphore("pool", 2)
-	if err != nil {
-		s.t.Fatal(err)
-	}
+	pool := locks.Semaphore("pool", 2)
 	for range 2 {
 		s.every(5*time.Second, func() {
 			redlatch.Do(s.ctx, pool.Locker(), func(ctx context.Context) error {

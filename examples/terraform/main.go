@@ -54,14 +54,14 @@ func (b *backend) routes() http.Handler {
 }
 
 func (b *backend) stateLock(r *http.Request) *owned.Lock {
-	return owned.New(b.locks.Client(), r.PathValue("name"))
+	return b.locks.OwnedLock(r.PathValue("name"))
 }
 
 func stateKey(r *http.Request) string { return "terraform:state:" + r.PathValue("name") }
 
 // lock uses the ID that Terraform chose as the owner, and stores the whole request to show to other runs.
 func (b *backend) lock(r *http.Request, body []byte) ([]byte, error) {
-	record, err := b.stateLock(r).Acquire(r.Context(), lockID(body), lockTTL, body)
+	record, err := b.stateLock(r).TryAcquire(r.Context(), lockID(body), lockTTL, body)
 
 	var held *owned.HeldError
 	if errors.As(err, &held) && held.SameOwner { // Terraform is repeating a request whose response was lost

@@ -33,10 +33,7 @@ func (t *tour) partition(ctx context.Context) error {
 	}
 	defer grace.stop()
 
-	mutex, err := ada.locks.Mutex("ledger").With(redlatch.LockOptions{Expiry: expiry})
-	if err != nil {
-		return err
-	}
+	mutex := ada.locks.Mutex("ledger").With(redlatch.LockOptions{Expiry: expiry})
 	first, err := redlatch.WaitForReady(mutex).Lock(ctx)
 	if err != nil {
 		return err

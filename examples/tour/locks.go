@@ -109,10 +109,7 @@ func (t *tour) semaphore(ctx context.Context) error {
 
 	var tl timeline
 	err := t.runProcesses(processes, func(i int, p *process) error {
-		printers, err := p.locks.Semaphore("printers", limit)
-		if err != nil {
-			return err
-		}
+		printers := p.locks.Semaphore("printers", limit)
 		for range jobsEach {
 			err := tl.record(ctx, p, printers.Locker(), func(permit *redlatch.Lease) byte {
 				time.Sleep(time.Duration(200+50*i) * time.Millisecond)

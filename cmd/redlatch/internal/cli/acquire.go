@@ -26,11 +26,7 @@ const (
 
 // acquire acquires the job's lock, and reports meanwhile what it is waiting for.
 func (s *session) acquire(ctx context.Context, j *job, m *monitor) (*redlatch.Lease, error) {
-	lock, err := j.locker(s.locks)
-	if err != nil {
-		return nil, err
-	}
-
+	lock := j.locker(s.locks)
 	waitCtx, stopWaiting := context.WithCancelCause(ctx)
 	var reporter sync.WaitGroup
 	reporter.Go(func() { stopWaiting(s.followWait(waitCtx, j, lock, m)) })
@@ -50,7 +46,7 @@ func (s *session) acquire(ctx context.Context, j *job, m *monitor) (*redlatch.Le
 	case j.quiet:
 		return nil, exitWith(j.conflictExitCode)
 	default:
-		return nil, exitErrorf(j.conflictExitCode, "not acquired: %s", s.describeContention(ctx, lock))
+		return nil, exitErrorf(j.conflictExitCode, "not acquired: %w", err)
 	}
 }
 

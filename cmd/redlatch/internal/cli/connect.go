@@ -51,7 +51,11 @@ func (a *app) withSession(
 
 // openSession creates the clients and the provider. It does not contact the nodes.
 func (a *app) openSession() (*session, error) {
-	urls, err := a.findNodes()
+	texts, err := a.findNodes()
+	if err != nil {
+		return nil, err
+	}
+	urls, err := parseNodeURLs(texts)
 	if err != nil {
 		return nil, err
 	}
@@ -59,8 +63,8 @@ func (a *app) openSession() (*session, error) {
 
 	s := &session{app: a, warned: map[string]bool{}}
 	var scripters []redlatch.Scripter
-	for i, text := range urls {
-		n, err := a.newNode(text)
+	for i, u := range urls {
+		n, err := a.newNode(u)
 		if err != nil {
 			return nil, fmt.Errorf("node %d: %w", i, err)
 		}
@@ -90,11 +94,7 @@ func (s *session) nodeError(index int, err error) error {
 	return &redlatch.NodeError{Node: index, Addr: s.nodes[index].addr, Err: err}
 }
 
-func (a *app) newNode(text string) (node, error) {
-	u, err := parseNodeURL(text)
-	if err != nil {
-		return node{}, err
-	}
+func (a *app) newNode(u *url.URL) (node, error) {
 	files := a.tls.overrideFrom(u)
 	scheme, topology, _ := strings.Cut(u.Scheme, "+")
 	u.Scheme = scheme
@@ -114,7 +114,7 @@ func newClient(topology, rawURL string, files tlsFiles, timeout time.Duration) (
 	case "":
 		opts, err := redis.ParseURL(rawURL)
 		if err != nil {
-			return nil, err
+			return nil, errInvalidURL
 		}
 		opts.ContextTimeoutEnabled = true
 		opts.DialerRetries, opts.MaxRetries = dialOnce, noRetries
@@ -127,7 +127,7 @@ func newClient(topology, rawURL string, files tlsFiles, timeout time.Duration) (
 	case "sentinel":
 		opts, err := redis.ParseFailoverURL(rawURL)
 		if err != nil {
-			return nil, err
+			return nil, errInvalidURL
 		}
 		if opts.MasterName == "" {
 			return nil, errors.New("a Sentinel URL needs the parameter master_name")
@@ -143,7 +143,7 @@ func newClient(topology, rawURL string, files tlsFiles, timeout time.Duration) (
 	case "cluster":
 		opts, err := redis.ParseClusterURL(rawURL)
 		if err != nil {
-			return nil, err
+			return nil, errInvalidURL
 		}
 		opts.ContextTimeoutEnabled = true
 		opts.DialerRetries, opts.MaxRetries = dialOnce, noRetries
@@ -154,7 +154,7 @@ func newClient(topology, rawURL string, files tlsFiles, timeout time.Duration) (
 		return redis.NewClusterClient(opts), nil
 
 	default:
-		return nil, fmt.Errorf("the URL scheme ends in %q; expected +sentinel or +cluster", "+"+topology)
+		return nil, errors.New("the URL's scheme has an unknown suffix; expected +sentinel or +cluster")
 	}
 }
 

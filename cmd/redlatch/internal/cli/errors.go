@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
+	"slices"
 	"strings"
 	"syscall"
 
@@ -96,6 +98,9 @@ func (a *app) reportError(err error) int {
 	}
 
 	code, text := exitCode(err), message(err)
+	if code == exitUsage {
+		text = hidePasswords(text, slices.Concat(os.Args, os.Environ()))
+	}
 	switch {
 	case text == "":
 	case a.json:
@@ -116,12 +121,13 @@ func (a *app) reportError(err error) int {
 
 // message returns the text of err, adapted from the library's point of view to the command's.
 func message(err error) string {
-	return messageReplacer.Replace(strings.TrimPrefix(err.Error(), "redlatch: "))
+	return strings.TrimSpace(messageReplacer.Replace(strings.TrimPrefix(err.Error(), "redlatch: ")))
 }
 
 var messageReplacer = strings.NewReplacer(
 	": redlatch: ", ": ",
 	"\nredlatch: ", "; ",
+	"\n\t", "\n  ", // cobra indents its suggestions with a tab, which escapingWriter would escape
 	"LockOptions.TTL", "--ttl",
 	"Options.Expiry", "--expiry",
 	"Options.Label", "--label",

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -27,14 +28,6 @@ func addTypeFlag(cmd *cobra.Command) *string {
 	return lockType
 }
 
-func semaphoreLocker(locks *redlatch.Provider, name string, limit int) (redlatch.Locker, error) {
-	semaphore, err := locks.Semaphore(name, limit)
-	if err != nil {
-		return nil, err
-	}
-	return semaphore.Locker(), nil
-}
-
 func (s *session) lockerOf(id scan.Lock) (redlatch.Locker, error) {
 	switch id.Type {
 	case scan.Mutex:
@@ -42,7 +35,7 @@ func (s *session) lockerOf(id scan.Lock) (redlatch.Locker, error) {
 	case scan.RWMutex:
 		return s.locks.RWMutex(id.Name), nil
 	case scan.Semaphore:
-		return semaphoreLocker(s.locks, id.Name, 1) // package admin ignores the limit
+		return s.locks.Semaphore(id.Name, 1).Locker(), nil // package admin ignores the limit
 	default:
 		return nil, fmt.Errorf("--type is %q; expected mutex, rw or semaphore", id.Type)
 	}
@@ -72,7 +65,7 @@ func (s *session) newSnapshot(ctx context.Context, lock redlatch.Locker, state *
 
 	var err error
 	snap.record, err = s.ownedLock(state.Name).Get(ctx)
-	if errors.Is(err, owned.ErrNotLocked) { // it has just been released
+	if errors.Is(err, owned.ErrNotLocked) || errors.Is(err, redlatch.ErrNotAcquired) { // it is changing hands
 		err = nil
 	}
 	return snap, err
@@ -123,12 +116,15 @@ func (s *session) lookUp(ctx context.Context, lockType, name string) ([]*snapsho
 // checkFree returns nil if it is certain that no lock has the given name. The arguments are the errors from
 // inspecting each type, none of which was found in use.
 func checkFree(name string, mutexErr, rwErr, semaphoreErr error) error {
-	// A key can hold only one type, so it is normal for either of these two to fail that way.
+	// The library's errors start with the type that we tried, which may not be the lock's.
+	withoutType := func(err error) error { return fmt.Errorf("lock %q: %w", name, cmp.Or(errors.Unwrap(err), err)) }
+
+	// A key can hold only one type, so it is normal for either the mutex or the semaphore to fail that way.
 	switch {
 	case rwErr != nil:
-		return rwErr
+		return withoutType(rwErr)
 	case mutexErr != nil && (!isWrongType(mutexErr) || semaphoreErr != nil):
-		return mutexErr
+		return withoutType(mutexErr)
 	case semaphoreErr != nil && !isWrongType(semaphoreErr):
 		return exitErrorf(exitUnavailable, "%q is not a held mutex or reader-writer lock, but it may be a semaphore "+
 			"(use --type to rule that out): %w", name, semaphoreErr)

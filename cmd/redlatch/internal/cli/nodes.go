@@ -7,6 +7,8 @@ import (
 	"io/fs"
 	"net/url"
 	"os"
+	"regexp"
+	"strconv"
 	"strings"
 	"unicode"
 )
@@ -57,29 +59,81 @@ func readNodesFile(path string) ([]string, error) {
 	return urls, nil
 }
 
-// parseNodeURL parses a URL, a plain host:port, or the path of a socket. Its error does not quote the input,
-// which may contain a password.
-func parseNodeURL(text string) (*url.URL, error) {
-	hasScheme := strings.Contains(text, "://")
-	switch {
-	case strings.HasPrefix(text, "/"):
-		text = "unix://" + text
-	case !hasScheme:
-		text = "redis://" + text
+// errInvalidURL says no more than this, because any part of a malformed URL may be a piece of its password. That
+// also rules out the messages of the parsers, which quote what they reject.
+var errInvalidURL = errors.New("invalid URL; redlatch --help lists the valid forms. " +
+	"Check the names of its parameters, and percent-encode special characters in passwords")
+
+// parseNodeURLs parses URLs, plain host:port pairs and paths of sockets.
+func parseNodeURLs(texts []string) ([]*url.URL, error) {
+	var urls []*url.URL
+	for i, text := range texts {
+		// An unescaped comma or space cuts a password in two, and its second half then looks like another node.
+		mayBeRestOfPassword := strings.Contains(text, "@") || (i > 0 && strings.Contains(texts[i-1], "password="))
+
+		switch {
+		case strings.Contains(text, "://"):
+		case mayBeRestOfPassword:
+			return nil, fmt.Errorf("node %d: %w", i, errInvalidURL)
+		case strings.HasPrefix(text, "/"):
+			text = "unix://" + text
+		default:
+			text = "redis://" + text
+		}
+
+		u, err := url.Parse(text)
+		if err != nil || !isWellFormed(u) {
+			return nil, fmt.Errorf("node %d: %w", i, errInvalidURL)
+		}
+		urls = append(urls, u)
+	}
+	return urls, nil
+}
+
+// addressFormat matches a host name or an IP address, and an optional port.
+var addressFormat = regexp.MustCompile(`^([\w.-]*|\[[[:xdigit:]:.]+(%[\w.-]+)?\])(:\d+)?$`)
+
+// isWellFormed reports whether u has credentials only where they belong. Its other parts show up in messages.
+func isWellFormed(u *url.URL) bool {
+	// An unescaped slash, ? or # in a password makes its first half the host, and leaves the @ further back.
+	if u.Opaque != "" || u.Fragment != "" || mayContainPassword(u.EscapedPath()) || strings.Contains(u.RawQuery, "@") {
+		return false
 	}
 
-	// An unescaped comma, slash, ? or # in a password cuts it in two. The first half would be taken for a host,
-	// and show up in error messages. The @ in the second half reveals the mistake. After a comma, which separates
-	// nodes, that half looks like a URL with a user but no scheme. Otherwise the @ is in the path, query or fragment.
-	u, err := url.Parse(text)
-	if err != nil || (u.User != nil && !hasScheme) || strings.Contains(u.EscapedPath()+u.RawQuery+u.Fragment, "@") {
-		return nil, errors.New("invalid URL; expected redis://user:password@host:6379/0 or similar, " +
-			"with special characters percent-encoded")
+	query, err := url.ParseQuery(u.RawQuery)
+	if err != nil || !addressFormat.MatchString(u.Host) {
+		return false
 	}
-	return u, nil
+	for name, values := range query {
+		for _, value := range values {
+			swallowsPassword := name != "password" && strings.Contains(value, "password=") // an & is missing
+			if swallowsPassword || (name == "addr" && !addressFormat.MatchString(value)) {
+				return false
+			}
+		}
+	}
+	return true
 }
 
 // mayContainPassword reports whether a list of node URLs has credentials. Sentinel URLs have them in the query.
 func mayContainPassword(urls string) bool {
 	return strings.Contains(urls, "@") || strings.Contains(urls, "password=")
+}
+
+// credentialsFormat matches all of a URL that may be a password, however malformed the URL is.
+var credentialsFormat = regexp.MustCompile(`(?s):.*password=.*|:.*@|password=.*`)
+
+// hidePasswords removes from text whatever looks like a password in one of the inputs. A URL that was given in the
+// wrong place would otherwise be quoted as an unknown command, an invalid duration or a missing file.
+func hidePasswords(text string, inputs []string) string {
+	const mask = "[hidden]"
+
+	var replacements []string
+	for _, input := range inputs {
+		if secret := credentialsFormat.FindString(input); secret != "" {
+			quoted := strconv.Quote(secret)
+			replacements = append(replacements, secret, mask, quoted[1:len(quoted)-1], mask)
+		}
+	}
+	return strings.NewReplacer(replacements...).Replace(text)
 }

@@ -8,8 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/redlatch/redlatch"
-	"github.com/redlatch/redlatch/internal/backoff"
-	"github.com/redlatch/redlatch/internal/failure"
+	"github.com/redlatch/redlatch/internal/ready"
 	"github.com/redlatch/redlatch/owned"
 )
 
@@ -19,8 +18,8 @@ This is an owned lock: it belongs to the owner rather than to a process, so a la
 or unlock it. Nothing extends it, and nothing stops the owner's work when the TTL ends. While it is held, neither
 redlatch run nor any other program can acquire the mutex with the same name.
 
-By default it does not wait. With --wait, it polls at intervals that grow to about a second. It does not join the
-lock's queue, so waiters in the queue go first.
+By default it does not wait. With --wait, it joins the same queue as redlatch run, and also waits for nodes that
+are down. It never waits for a lock that this owner holds.
 
 Exit codes:
 
@@ -72,7 +71,7 @@ func (f *ownedFlags) addTTL(cmd *cobra.Command) {
 
 var errNoOwner = errors.New("the owner is missing; use --owner or set REDLATCH_OWNER")
 
-func (s *session) ownedLock(name string) *owned.Lock { return owned.New(s.locks.Client(), name) }
+func (s *session) ownedLock(name string) *owned.Lock { return s.locks.OwnedLock(name) }
 
 func (a *app) lockCommand() *cobra.Command {
 	cmd := &cobra.Command{
@@ -93,9 +92,18 @@ func (a *app) lockCommand() *cobra.Command {
 		if f.owner == "" {
 			return errNoOwner
 		}
-		record, err := s.retryAcquire(ctx, wait, func() (owned.Record, error) {
-			return s.ownedLock(args[0]).Acquire(ctx, f.owner, f.ttl, []byte(*data))
-		})
+
+		// The first try is not limited by --wait, which may be shorter than a round trip.
+		lock := s.ownedLock(args[0])
+		record, err := lock.TryAcquire(ctx, f.owner, f.ttl, []byte(*data))
+		if wait > 0 && isWorthWaitingFor(err, f.owner) {
+			s.warnf("waiting: %s", message(err))
+			waitCtx, cancel := context.WithTimeout(ctx, wait)
+			defer cancel()
+			record, err = ready.Wait(waitCtx, func(ctx context.Context) (owned.Record, error) {
+				return lock.Acquire(ctx, f.owner, f.ttl, []byte(*data))
+			})
+		}
 		if err != nil {
 			return err
 		}
@@ -104,45 +112,12 @@ func (a *app) lockCommand() *cobra.Command {
 	return cmd
 }
 
-// retryAcquire calls acquire until it succeeds, fails for good, or has been tried for the given time. It never
-// interrupts a call, which would leave its outcome in doubt.
-func (s *session) retryAcquire(
-	ctx context.Context, wait time.Duration, acquire func() (owned.Record, error),
-) (owned.Record, error) {
-	deadline := time.Now().Add(wait)
-	var lastOutage error
-
-	for attempt := 0; ; attempt++ {
-		record, err := acquire()
-
-		var held *owned.HeldError
-		switch isHeld := errors.As(err, &held); {
-		case isHeld && !held.SameOwner:
-			s.warnIfWaiting(deadline, "holder "+held.Holder.Owner, err)
-		case isHeld && lastOutage != nil:
-			// This may be our own failed attempt, which the library is still releasing.
-			err = lastOutage
-		case failure.Any(err, (*redlatch.NodeError).Temporary) && ctx.Err() == nil:
-			lastOutage = err
-			s.warnIfWaiting(deadline, "outage", err)
-		default:
-			return record, err
-		}
-
-		remaining := time.Until(deadline)
-		if remaining <= 0 {
-			return record, err
-		}
-		if !backoff.Sleep(ctx, min(backoff.Delay(0, attempt), remaining)) {
-			return record, ctx.Err()
-		}
+// isWorthWaitingFor reports whether err is about another holder than owner, or about nodes that may recover.
+func isWorthWaitingFor(err error, owner string) bool {
+	if held := (*owned.HeldError)(nil); errors.As(err, &held) {
+		return held.Holder.Owner != owner
 	}
-}
-
-func (s *session) warnIfWaiting(deadline time.Time, subject string, err error) {
-	if time.Now().Before(deadline) {
-		s.warnOnce(subject, "waiting: %s", message(err))
-	}
+	return ready.IsOutage(err)
 }
 
 func (a *app) renewCommand() *cobra.Command {

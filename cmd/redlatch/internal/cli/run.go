@@ -15,6 +15,7 @@ import (
 
 	"github.com/redlatch/redlatch"
 	"github.com/redlatch/redlatch/cmd/redlatch/internal/guardian"
+	"github.com/redlatch/redlatch/core/engine"
 )
 
 const runHelp = `Run a command while holding a lock, and exit with the command's exit code.
@@ -147,16 +148,16 @@ func (j *job) validate(expiry time.Duration) error {
 	return nil
 }
 
-func (j *job) locker(locks *redlatch.Provider) (redlatch.Locker, error) {
+func (j *job) locker(locks *redlatch.Provider) redlatch.Locker {
 	switch {
 	case j.exclusive:
-		return locks.RWMutex(j.name), nil
+		return locks.RWMutex(j.name)
 	case j.shared:
-		return locks.RWMutex(j.name).RLocker(), nil
+		return locks.RWMutex(j.name).RLocker()
 	case j.permits > 0:
-		return semaphoreLocker(locks, j.name, j.permits)
+		return locks.Semaphore(j.name, j.permits).Locker()
 	default:
-		return locks.Mutex(j.name), nil
+		return locks.Mutex(j.name)
 	}
 }
 
@@ -173,7 +174,11 @@ func (a *app) run(ctx context.Context, j *job) error {
 		monitor.numNodes = 1
 	}
 
-	expiry := s.locks.Client().Options().Expiry
+	resource, err := engine.Resolve(j.locker(s.locks))
+	if err != nil {
+		return err
+	}
+	expiry := resource.Options().Expiry
 	if err := j.validate(expiry); err != nil {
 		return err
 	}

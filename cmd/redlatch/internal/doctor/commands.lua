@@ -7,7 +7,8 @@ local stringKey, hashKey, setKey = KEYS[1], KEYS[2], KEYS[3]
 local channel = ARGV[1]
 
 local time = redis.call('TIME')
-local expiresAt = string.format('%d', (time[1] + 10) * 1000)
+local seconds, microseconds = tonumber(time[1]), tonumber(time[2])
+local expiresAt = string.format('%d', (seconds + 10) * 1000)
 
 local commands = {
   {'SET', stringKey, 'x', 'PX', '10000'},
@@ -19,7 +20,7 @@ local commands = {
   {'HINCRBY', hashKey, 'a', '1'},
   {'HGET', hashKey, 'a'},
   {'HMGET', hashKey, 'a', 'b'},
-  {'HKEYS', hashKey},
+  {'HSCAN', hashKey, '0'},
   {'HDEL', hashKey, 'b'},
   {'PEXPIRE', hashKey, '10000'},
 
@@ -38,6 +39,8 @@ local commands = {
   {'INFO', 'server'},
 }
 
+local unpack = table.unpack or unpack -- luacheck: ignore 143 (Lua 5.4 has only the first, and 5.1 only the second)
+
 local failures = {}
 for _, command in ipairs(commands) do
   local result = redis.pcall(unpack(command))
@@ -46,4 +49,4 @@ for _, command in ipairs(commands) do
     table.insert(failures, result.err)
   end
 end
-return {time[1] * 1000000 + time[2], failures}
+return {seconds * 1000000 + microseconds, failures}

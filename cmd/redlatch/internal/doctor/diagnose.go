@@ -1,6 +1,7 @@
 package doctor
 
 import (
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"slices"
@@ -41,6 +42,7 @@ func diagnose(f facts, opts redlatch.Options) Report {
 	d.checkIsolation()
 	d.checkSemaphores()
 	d.checkClock()
+	d.checkTLS()
 	if len(f.info) == 0 {
 		d.add(Unknown, "INFO is denied, so persistence, eviction and replication were not checked",
 			"grant +info to the user; behind a proxy, run doctor on the server itself")
@@ -68,6 +70,10 @@ func (d *diagnosis) explainScriptError() {
 		d.add(Error, "cannot run scripts: "+err.Error(), "check whether a proxy alters the replies")
 	case failure.Reply(err) != "":
 		d.add(Error, "cannot run scripts: "+err.Error(), permissionsFix)
+	case errors.As(err, new(*tls.CertificateVerificationError)):
+		d.report.Reachable = false
+		d.add(Error, err.Error(), "use the host name in the certificate, and name its authority with --cacert; "+
+			"for a test, skip_verify=true in the URL turns the check off")
 	default:
 		d.report.Reachable = false
 		d.add(Error, err.Error(), "check the address, and that the server is running")
@@ -171,6 +177,13 @@ func (d *diagnosis) checkClock() {
 	if d.clockOffset.Abs() > maxClockOffset {
 		d.add(Warning, fmt.Sprintf("its clock differs from this machine's by %v", d.clockOffset.Round(time.Second)),
 			"synchronize both clocks gradually; a jump forward expires locks early, and one back can repeat tokens")
+	}
+}
+
+func (d *diagnosis) checkTLS() {
+	if d.skipsVerification {
+		d.add(Warning, "skip_verify is set, so anyone on the network can pose as this server and grant locks",
+			"remove skip_verify from the URL, and name the server's certificate authority with --cacert")
 	}
 }
 

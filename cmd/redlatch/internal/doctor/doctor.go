@@ -9,18 +9,20 @@ import (
 	"cmp"
 	"context"
 	"crypto/rand"
-	"fmt"
 	"slices"
+	"strconv"
 	"sync"
 	"time"
 
 	"github.com/redis/go-redis/v9"
 
 	"github.com/redlatch/redlatch"
+	"github.com/redlatch/redlatch/core/engine"
+	"github.com/redlatch/redlatch/internal/keys"
 )
 
-// namePrefix starts the name of every lock, key and channel that the checks use.
-const namePrefix = "redlatch:doctor:"
+// namePrefix starts the name of every lock and key that the checks use.
+const namePrefix = "redlatch-doctor-"
 
 // A Node is one of a provider's nodes.
 type Node struct {
@@ -70,16 +72,18 @@ func (r Report) Has(level Level) bool {
 
 // Examine checks the nodes of locks, which must be given in the provider's order.
 func Examine(ctx context.Context, locks *redlatch.Provider, nodes []Node) ([]Report, Verdict) {
-	opts := locks.Client().Options()
 	name := namePrefix + rand.Text()
+	mutex := locks.Mutex(name + ":mutex")
+	resource, _ := engine.Resolve(mutex) // no valid prefix makes the name reserved
+	opts := resource.Options()
 
 	var mu sync.Mutex
 	var reports []Report
 	var wg sync.WaitGroup
 	for i, node := range nodes {
 		wg.Go(func() {
-			eachServer(ctx, node, opts.KeyPrefix, func(server Node, keyPrefix string) {
-				p := &prober{client: server.Client, node: i, opts: opts, key: keyPrefix + name}
+			eachServer(ctx, node, opts.KeyPrefix+name, func(server Node, key string) {
+				p := &prober{client: server.Client, node: i, opts: opts, key: key}
 				report := diagnose(p.probe(ctx), opts)
 				report.Node, report.Addr = i, server.Addr
 
@@ -91,11 +95,8 @@ func Examine(ctx context.Context, locks *redlatch.Provider, nodes []Node) ([]Rep
 	}
 
 	var mutexErr, semaphoreErr error
-	wg.Go(func() { mutexErr = lockAndRelease(ctx, locks.Mutex(name+":mutex")) })
-	wg.Go(func() {
-		semaphore, _ := locks.Semaphore(name+":semaphore", 1) // the limit is valid
-		semaphoreErr = lockAndRelease(ctx, semaphore.Locker())
-	})
+	wg.Go(func() { mutexErr = lockAndRelease(ctx, mutex) })
+	wg.Go(func() { semaphoreErr = lockAndRelease(ctx, locks.Semaphore(name+":semaphore", 1).Locker()) })
 	wg.Wait()
 
 	slices.SortFunc(reports, func(a, b Report) int {
@@ -112,36 +113,34 @@ func lockAndRelease(ctx context.Context, lock redlatch.Locker) error {
 	return lease.Release(ctx)
 }
 
-// eachServer calls visit for each server of a node that can store locks, with a prefix for keys that belong to
+// eachServer calls visit for each server of a node that can store locks, with a variant of key that belongs to
 // that server. The calls may be concurrent.
-func eachServer(ctx context.Context, node Node, keyPrefix string, visit func(server Node, keyPrefix string)) {
+func eachServer(ctx context.Context, node Node, key string, visit func(server Node, key string)) {
 	cluster, isCluster := node.Client.(*redis.ClusterClient)
 	if !isCluster {
-		visit(node, keyPrefix)
+		visit(node, key)
 		return
 	}
 
 	err := cluster.ForEachMaster(ctx, func(ctx context.Context, primary *redis.Client) error {
-		if prefix, ok := prefixOnShard(ctx, cluster, primary, keyPrefix); ok {
-			visit(Node{primary.Options().Addr, primary}, prefix)
+		if key, ok := keyOnShard(ctx, cluster, primary, key); ok {
+			visit(Node{primary.Options().Addr, primary}, key)
 		}
 		return nil
 	})
 	if err != nil { // there is no slot map, and probing the cluster as a whole reports why
-		visit(node, keyPrefix)
+		visit(node, key)
 	}
 }
 
-// prefixOnShard extends keyPrefix with a hash tag that leads to primary. If keyPrefix has a hash tag already,
-// that is possible for only one shard.
-func prefixOnShard(
-	ctx context.Context, cluster *redis.ClusterClient, primary *redis.Client, keyPrefix string,
-) (string, bool) {
-	const maxTags = 1 << 17 // enough to reach every slot
-	for tag := range maxTags {
-		prefix := fmt.Sprintf("%s{%d}:", keyPrefix, tag)
-		if server, _ := cluster.MasterForKey(ctx, prefix); server == primary {
-			return prefix, true
+// keyOnShard returns a variant of key with a hash tag that leads to primary. If key has a hash tag already, that is
+// possible for only one shard.
+func keyOnShard(ctx context.Context, cluster *redis.ClusterClient, primary *redis.Client, key string) (string, bool) {
+	const maxVariants = 1 << 17 // enough to reach every slot
+	for i := range maxVariants {
+		variant := keys.SiblingPrefix(key+strconv.Itoa(i)) + "doctor"
+		if server, _ := cluster.MasterForKey(ctx, variant); server == primary {
+			return variant, true
 		}
 	}
 	return "", false

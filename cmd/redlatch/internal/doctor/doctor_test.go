@@ -109,8 +109,10 @@ func TestCommandsMatchTheLocksScripts(t *testing.T) {
 
 	repository := os.DirFS("../../../..")
 	paths, _ := fs.Glob(repository, "*/lua/*.lua")
+	enginePaths, _ := fs.Glob(repository, "core/*/lua/*.lua")
+	transportPaths, _ := fs.Glob(repository, "core/internal/transport/*.lua")
 	var scripts []byte
-	for _, path := range paths {
+	for _, path := range slices.Concat(paths, enginePaths, transportPaths) {
 		script, err := fs.ReadFile(repository, path)
 		if err != nil {
 			t.Fatal(err)

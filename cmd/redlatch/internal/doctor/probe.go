@@ -15,6 +15,7 @@ import (
 
 	"github.com/redlatch/redlatch"
 	"github.com/redlatch/redlatch/cmd/redlatch/internal/scan"
+	"github.com/redlatch/redlatch/internal/ids"
 	"github.com/redlatch/redlatch/internal/keys"
 	"github.com/redlatch/redlatch/internal/replies"
 )
@@ -31,6 +32,7 @@ type facts struct {
 	clusterInfo fields // empty if CLUSTER INFO is denied, or the server is not part of a cluster
 	appendFsync string // empty if CONFIG GET is denied, or there is no append-only file
 
+	skipsVerification  bool // of the server's TLS certificate
 	isDuplicate        bool
 	duplicateOf        int // the other node that is the same server
 	scriptsInterleave  bool
@@ -72,7 +74,7 @@ type prober struct {
 func (p *prober) ownKey(suffix string) string { return fmt.Sprintf("%s:%d:%s", p.key, p.node, suffix) }
 
 // channel returns a channel that is named like those on which the locks notify their waiters.
-func (p *prober) channel() string { return p.opts.KeyPrefix + namePrefix + "channel" }
+func (p *prober) channel() string { return ids.Channel(p.opts.KeyPrefix, "doctor") }
 
 func (p *prober) probe(ctx context.Context) facts {
 	var f facts
@@ -86,6 +88,11 @@ func (p *prober) probe(ctx context.Context) facts {
 	}
 	if f.info["aof_enabled"] == "1" {
 		f.appendFsync = p.client.ConfigGet(ctx, "appendfsync").Val()["appendfsync"]
+	}
+
+	if client, ok := p.client.(*redis.Client); ok { // a cluster is probed through a client for each shard
+		config := client.Options().TLSConfig
+		f.skipsVerification = config != nil && config.InsecureSkipVerify
 	}
 
 	f.subscribeErr = p.subscribe(ctx)

@@ -1,12 +1,13 @@
 // Package scan finds locks by looking at the keys of a Redis deployment.
 //
 // A lock's main key looks like any other string or sorted set, so locks are recognized by their sibling keys,
-// such as "{name}:state". A lock that only other libraries use has none, and is not found.
+// such as "name{name}:redlatch:state". A lock that only other libraries use has none, and is not found.
 package scan
 
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 	"sync"
 
@@ -34,7 +35,7 @@ var suffixes = map[string][]string{
 }
 
 const (
-	siblingPattern = "*{*}*" // every sibling key has a hash tag
+	siblingPattern = "*" + keys.Marker + "*"
 	keysPerCall    = 1000
 )
 
@@ -76,35 +77,18 @@ func Exists(ctx context.Context, client redis.UniversalClient, keyPrefix string,
 	return n > 0, err
 }
 
-// parseSibling returns the lock that key belongs to.
-func parseSibling(key, keyPrefix string) (Lock, bool) {
+// parseSibling returns the lock that a key belongs to.
+func parseSibling(sibling, keyPrefix string) (Lock, bool) {
+	key, suffix, isSibling := keys.Split(sibling)
+	name, hasPrefix := strings.CutPrefix(key, keyPrefix)
+	if !isSibling || !hasPrefix {
+		return Lock{}, false
+	}
+
 	for lockType, endings := range suffixes {
-		for _, suffix := range endings {
-			siblingPrefix, ok := strings.CutSuffix(key, suffix)
-			if !ok {
-				continue
-			}
-			if mainKey, ok := invertSiblingPrefix(siblingPrefix); ok {
-				name, ok := strings.CutPrefix(mainKey, keyPrefix)
-				return Lock{lockType, name}, ok
-			}
+		if slices.Contains(endings, suffix) {
+			return Lock{lockType, name}, true
 		}
 	}
 	return Lock{}, false
-}
-
-// invertSiblingPrefix returns the key for which keys.SiblingPrefix returns prefix.
-func invertSiblingPrefix(prefix string) (key string, ok bool) {
-	tag, afterTag, _ := strings.Cut(strings.TrimPrefix(prefix, "{"), "}:")
-	candidates := []string{
-		tag,                               // "{key}:"
-		strings.TrimSuffix(prefix, "::"),  // "key::", if the key has a hash tag of its own
-		strings.TrimSuffix(afterTag, "|"), // "{123}:key|", if the key cannot be a hash tag
-	}
-	for _, key := range candidates {
-		if keys.SiblingPrefix(key) == prefix {
-			return key, true
-		}
-	}
-	return "", false
 }

@@ -14,6 +14,9 @@ func FuzzSiblingKeyLeadsBackToLock(f *testing.F) {
 	}
 
 	f.Fuzz(func(t *testing.T, prefix, name string) {
+		if keys.IsReserved(prefix + name) {
+			t.Skip("the name cannot be locked")
+		}
 		for lockType, endings := range suffixes {
 			for _, suffix := range endings {
 				key, want := keys.SiblingPrefix(prefix+name)+suffix, Lock{lockType, name}
@@ -26,7 +29,10 @@ func FuzzSiblingKeyLeadsBackToLock(f *testing.F) {
 }
 
 func TestOtherKeysAreIgnored(t *testing.T) {
-	for _, key := range []string{"app:job", "app:job:state", "app:job::state", "{app:job}:other", "{web:job}:state"} {
+	for _, key := range []string{
+		"app:job", "{app:job}:state", "app:job:redlatch:state", "app:job{other}:redlatch:state",
+		"app:job{app:job}:redlatch:other", "web:job{web:job}:redlatch:state",
+	} {
 		if lock, ok := parseSibling(key, "app:"); ok {
 			t.Errorf("%q was taken for a key of %q", key, lock)
 		}

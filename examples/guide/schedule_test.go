@@ -1,0 +1,64 @@
+package guide
+
+import (
+	"context"
+	"math/rand/v2"
+	"slices"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/redlatch/redlatch/redlatchtest"
+)
+
+// A tick records what the replicas did at one tick of the schedule.
+type tick struct {
+	runs       int
+	lastReturn time.Time // of runOncePerTick
+}
+
+// This test uses the real clock. Virtual time has no jitter, and so hides a hold time that is too long.
+func TestScheduledJobRunsOncePerTickOnRealClocks(t *testing.T) {
+	t.Parallel()
+	const period, maxJitter = 600 * time.Millisecond, 30 * time.Millisecond
+	skews := []time.Duration{0, 10 * time.Millisecond, 100 * time.Millisecond}
+
+	var mu sync.Mutex
+	ticks := make([]tick, 16)
+	start := time.Now()
+	dueAt := func(i int) time.Time { return start.Add(time.Duration(i) * period) }
+
+	node := &redlatchtest.Node{}
+	var replicas sync.WaitGroup
+	for _, skew := range skews {
+		mutex := redlatchtest.New(t, nil, node).Mutex("digest")
+		replicas.Go(func() {
+			for i := range ticks {
+				time.Sleep(time.Until(dueAt(i).Add(skew + rand.N(maxJitter))))
+				runs := 0
+				check(t, runOncePerTick(t.Context(), mutex, period, func(context.Context) error { runs++; return nil }))
+
+				mu.Lock()
+				ticks[i] = tick{ticks[i].runs + runs, time.Now()}
+				mu.Unlock()
+			}
+		})
+	}
+	replicas.Wait()
+
+	// The recipe requires the replicas to be less than half a period apart. A stalled machine can break that, for the
+	// tick itself or for the one before, whose hold then reaches into it.
+	isLate := func(i int) bool { return i >= 0 && ticks[i].lastReturn.Sub(dueAt(i)) > period/2-maxJitter }
+	var checked []int
+	for i := range ticks {
+		if !isLate(i) && !isLate(i-1) {
+			checked = append(checked, ticks[i].runs)
+		}
+	}
+	if len(checked) < 4 {
+		t.Fatalf("the replicas were on time for only %d of %d ticks", len(checked), len(ticks))
+	}
+	if slices.Min(checked) != 1 || slices.Max(checked) != 1 {
+		t.Errorf("runs per tick = %v, want one each", checked)
+	}
+}
