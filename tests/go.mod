@@ -44,6 +44,7 @@ require (
 	github.com/opencontainers/go-digest v1.0.0 // indirect
 	github.com/opencontainers/image-spec v1.1.1 // indirect
 	github.com/power-devops/perfstat v0.0.0-20240221224432-82ca36839d55 // indirect
+	github.com/redlatch/redlatch/redlatchtest v0.0.0 // indirect
 	github.com/shirou/gopsutil/v4 v4.26.6 // indirect
 	github.com/sirupsen/logrus v1.9.4 // indirect
 	github.com/stretchr/testify v1.12.1 // indirect
@@ -100,6 +101,8 @@ require (
 	github.com/redlatch/redlatch/adapters/redigo v0.0.0
 	github.com/redlatch/redlatch/adapters/rueidis v0.0.0
 	github.com/redlatch/redlatch/adapters/valkeygo v0.0.0
-	github.com/redlatch/redlatch/redlatchtest v0.0.0
+	github.com/redlatch/redlatch/redlatchtest/simserver v0.0.0
 	github.com/valkey-io/valkey-go v1.0.80
 )
+
+replace github.com/redlatch/redlatch/redlatchtest/simserver => ./sim/server

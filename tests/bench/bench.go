@@ -15,18 +15,25 @@ import (
 	"github.com/redlatch/redlatch/conformance/redistest"
 )
 
-// A bench holds the servers and settings of one run.
-type bench struct {
+// settings control how long a run takes. main describes them.
+type settings struct {
 	turn   time.Duration
 	rounds int
+	trials int
+}
+
+// A bench holds the servers and settings of one run.
+type bench struct {
+	settings
 
 	servers    *redistest.Group // five, without persistence
 	durable    *redistest.Group // one, with "appendfsync always"
 	conditions string           // describes the machine, for the caption of each section
 	failures   []error
+	figureData figureData
 }
 
-func newBench(ctx context.Context, turn time.Duration, rounds int) (*bench, error) {
+func newBench(ctx context.Context, s settings) (*bench, error) {
 	load := "unknown"
 	if data, err := os.ReadFile("/proc/loadavg"); err == nil {
 		load, _, _ = strings.Cut(string(data), " ")
@@ -48,7 +55,10 @@ func newBench(ctx context.Context, turn time.Duration, rounds int) (*bench, erro
 	conditions := fmt.Sprintf("<sub>%s; %s/%s, %d cores, load average %s before the run; %s; %s.</sub>",
 		time.Now().Format(time.DateOnly), runtime.GOOS, runtime.GOARCH, runtime.NumCPU(), load,
 		runtime.Version(), servers.Servers()[0].Version())
-	return &bench{turn: turn, rounds: rounds, servers: servers, durable: durable, conditions: conditions}, nil
+	return &bench{
+		settings: s, servers: servers, durable: durable,
+		conditions: conditions, figureData: make(figureData),
+	}, nil
 }
 
 func (b *bench) close() error { return errors.Join(b.servers.Close(), b.durable.Close()) }

@@ -5,6 +5,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"reflect"
 	"testing"
 	"time"
 )
@@ -19,7 +20,7 @@ func startBench(t *testing.T) *bench {
 	if _, err := exec.LookPath("redis-server"); err != nil && os.Getenv("CI") == "" {
 		t.Skip("redis-server is not installed")
 	}
-	b, err := newBench(t.Context(), 20*time.Millisecond, 1)
+	b, err := newBench(t.Context(), settings{turn: 20 * time.Millisecond, rounds: 1})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -35,8 +36,10 @@ func TestEveryContenderCompletesPairs(t *testing.T) {
 	b := startBench(t)
 	r := b.measureFree(t.Context(), allContenders, 1, load{addrs: b.oneNode(), processes: 1, callers: 2})
 	for _, c := range allContenders {
-		if rate, _ := r.median(c.name, pairsPerSecond); rate <= 0 {
-			t.Errorf("%s completed %v pairs per second", c.name, rate)
+		for _, m := range []metric{pairsPerSecond, clientTime, serverTime} {
+			if value, _ := r.median(c.name, m); value <= 0 {
+				t.Errorf("%s has %v %s", c.name, value, m)
+			}
 		}
 	}
 }
@@ -52,24 +55,44 @@ func TestGapsAreMeasuredForEveryLibraryThatWaits(t *testing.T) {
 	}
 }
 
-func TestFencingRejectsTheWritesOfAHolderWhoseKeyWasLost(t *testing.T) {
+func TestEveryFaultHappensAndFencingRejectsStaleWrites(t *testing.T) {
 	b := startBench(t)
-	lost := trial{subject: subject{redlatchGoRedis, 15 * time.Second}, fault: keyLost, addr: b.oneNode()[0]}
-	defer lost.close()
-	if err := lost.launch(t.Context()); err != nil {
-		t.Fatal(err)
+	var trials []*trial
+	for _, f := range allFaults {
+		trials = append(trials, &trial{subject: subject{redlatchGoRedis, shortTTL}, fault: f})
 	}
-	o, err := lost.run(t.Context())
-	if err != nil || o.staleWrites == 0 || o.fencedWrites != o.staleWrites {
-		t.Errorf("outcome = %+v, %v; want stale writes, all of them rejected", o, err)
+	b.runTrials(t.Context(), trials)
+
+	for _, trial := range trials {
+		o := trial.outcome
+		if o.fencedWrites != o.staleWrites || trial.fault == paused && o.staleWrites == 0 {
+			t.Errorf("%s: %d stale writes, of which %d were rejected", trial.fault, o.staleWrites, o.fencedWrites)
+		}
+		if wantKept := trial.fault == movedWithLock; o.kept != wantKept || o.takenOver == wantKept {
+			t.Errorf("%s: outcome = %+v", trial.fault, o)
+		}
 	}
 }
 
 func TestJudgeCountsOnlyWritesAfterTheSuccessors(t *testing.T) {
 	writes := []write{{At: 10, Token: 1}, {At: 30, Token: 1}, {At: 40, Token: 2}}
-	want := outcome{takeover: 15, staleWrites: 2, fencedWrites: 1}
+	want := outcome{takenOver: true, takeover: 15, overlap: 20, staleWrites: 2, fencedWrites: 1}
 	if got := judge(5, writes, write{At: 20, Token: 2}); got != want {
 		t.Errorf("judge() = %+v; want %+v", got, want)
+	}
+}
+
+func TestRerunningASectionKeepsTheOtherSectionsData(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "data.json")
+	first := figureData{"kept": {"a": {serverTime: 1}}, "rerun": {"a": {serverTime: 2}}}
+	second := figureData{"rerun": {"b": {serverTime: 3}}}
+	if err := errors.Join(first.mergeInto(path), second.mergeInto(path)); err != nil {
+		t.Fatal(err)
+	}
+
+	want := figureData{"kept": first["kept"], "rerun": second["rerun"]}
+	if got, err := readFigureData(path); err != nil || !reflect.DeepEqual(got, want) {
+		t.Errorf("readFigureData() = %v, %v; want %v", got, err, want)
 	}
 }
 
@@ -100,7 +123,7 @@ func TestTableShowsWinsAndLosses(t *testing.T) {
 }
 
 func TestDocumentHasMarkersForEverySection(t *testing.T) {
-	document, err := os.ReadFile("../../docs/benchmarks.md")
+	document, err := os.ReadFile(documentPath)
 	if err != nil {
 		t.Fatal(err)
 	}

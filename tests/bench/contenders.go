@@ -60,8 +60,6 @@ var allContenders = []contender{
 	{"redlatch on redigo", connectRedlatch(redigoNode, false)},
 	{"redlatch on rueidis", connectRedlatch(rueidisNode, false)},
 	{fencingGoRedis, connectRedlatch(goRedisNode, true)},
-	{"redlatch on redigo, token read", connectRedlatch(redigoNode, true)},
-	{"redlatch on rueidis, token read", connectRedlatch(rueidisNode, true)},
 	{redsyncGoRedis, connectRedsync(goRedisPool)},
 	{redsyncRedigo, connectRedsync(redigoPool)},
 	{redislockGoRedis, connectRedislock},
@@ -69,7 +67,6 @@ var allContenders = []contender{
 }
 
 func (c contender) isRedlatch() bool { return strings.HasPrefix(c.name, "redlatch") }
-func (c contender) readsToken() bool { return strings.HasSuffix(c.name, "token read") }
 func (c contender) isPeer() bool     { return !c.isRedlatch() && !strings.HasPrefix(c.name, "bare") }
 
 func contendersWhere(keep func(contender) bool) []contender {

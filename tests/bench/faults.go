@@ -2,40 +2,21 @@ package main
 
 import (
 	"context"
-	"crypto/rand"
-	"errors"
 	"fmt"
+	"math/rand/v2"
 	"slices"
-	"strconv"
+	"strings"
 	"sync"
-	"syscall"
 	"time"
 
-	"github.com/redlatch/redlatch/internal/proxy"
-	"github.com/redlatch/redlatch/internal/resp"
+	"github.com/redlatch/redlatch/internal/testkit/resp"
 )
 
-// This file compares how the libraries behave when a holder fails. In each trial, one process holds
-// a lock and keeps writing to an imaginary resource, while a successor waits for the lock. A write is
-// stale if the holder makes it after the successor's first.
+// This file compares how the libraries behave under faults. trial.go runs one trial, and inject.go
+// has the faults.
 
-const (
-	trialsPerFault = 5
-	workTime       = 20 * time.Millisecond // between checking the lock and writing
-	shortTTL       = 2 * time.Second
-)
-
-// A fault is something that happens to the holder.
-type fault string
-
-const (
-	killed      fault = "Killed"
-	partitioned fault = "Partitioned"
-	paused      fault = "Paused"
-	keyLost     fault = "Key lost"
-)
-
-var allFaults = []fault{killed, partitioned, paused, keyLost}
+// shortTTL is the TTL with which all the libraries are compared on equal terms.
+const shortTTL = 2 * time.Second
 
 // A subject is a library with a particular TTL.
 type subject struct {
@@ -43,41 +24,91 @@ type subject struct {
 	ttl       time.Duration
 }
 
-func (b *bench) faults(ctx context.Context) string {
-	usual := []subject{ // each library with the TTL that it is typically used with
-		{redlatchGoRedis, redlatchTTL},
-		{redsyncGoRedis, redsyncTTL},
-		{redislockGoRedis, redislockTTL},
-		{rueidislockName, rueidislockTTL},
+// extensionInterval returns how often the subject's holder extends its lock.
+func (s subject) extensionInterval() time.Duration {
+	if s.contender == rueidislockName {
+		return s.ttl / 2
 	}
-	var short []subject
-	for _, s := range usual {
-		short = append(short, subject{s.contender, shortTTL})
-	}
-	return "With the same TTL:\n\n" + b.faultTable(ctx, short) +
-		"\nWith each library's usual TTL:\n\n" + b.faultTable(ctx, usual)
+	return s.ttl / 3
 }
 
-// faultTable runs all the trials at the same time, since they mostly wait.
-func (b *bench) faultTable(ctx context.Context, subjects []subject) string {
+// usualTTLs are the TTLs that the libraries are typically used with.
+var usualTTLs = map[string]time.Duration{
+	redlatchGoRedis:  redlatchTTL,
+	redsyncGoRedis:   redsyncTTL,
+	redislockGoRedis: redislockTTL,
+	rueidislockName:  rueidislockTTL,
+}
+
+func (b *bench) faults(ctx context.Context) string {
+	var usualSubjects, shortSubjects []subject
+	for _, library := range libraries {
+		usualSubjects = append(usualSubjects, subject{library, usualTTLs[library]})
+		shortSubjects = append(shortSubjects, subject{library, shortTTL})
+	}
+	usual, short := b.measureFaults(ctx, usualSubjects), b.measureFaults(ctx, shortSubjects)
+	for group, results := range usual {
+		b.keepOutcomes(group, results)
+	}
+
+	var stale, fenced int
+	for _, f := range allFaults {
+		group := trialGroup{f, redlatchGoRedis}
+		for _, o := range slices.Concat(usual[group], short[group]) {
+			stale += o.staleWrites
+			fenced += o.fencedWrites
+		}
+	}
+
+	return b.faultTable("Two holders, usual TTL", usualSubjects, usual, outcomes.overlapCell) + "\n" +
+		b.faultTable("Two holders, same TTL", shortSubjects, short, outcomes.overlapCell) + "\n" +
+		b.faultTable("Takeover, usual TTL", usualSubjects, usual, outcomes.takeoverCell) + "\n" +
+		fmt.Sprintf("Fencing tokens would have rejected %d of redlatch's %d stale writes.\n", fenced, stale)
+}
+
+// A trialGroup identifies the trials of one fault and one library.
+type trialGroup struct {
+	fault   fault
+	library string
+}
+
+// measureFaults subjects each subject to each fault several times.
+func (b *bench) measureFaults(ctx context.Context, subjects []subject) map[trialGroup]outcomes {
+	var trials []*trial
+	for i := range b.trials {
+		// The outcome depends on when the fault falls between two extensions, so each trial covers its own
+		// share of that interval. A fixed point in each share could be in step with a library's other timers.
+		phase := (float64(i) + rand.Float64()) / float64(b.trials)
+		for _, f := range allFaults {
+			for _, s := range subjects {
+				delay := time.Duration(phase * float64(s.extensionInterval()))
+				trials = append(trials, &trial{subject: s, fault: f, delay: delay})
+			}
+		}
+	}
+	b.runTrials(ctx, trials)
+
+	groups := make(map[trialGroup]outcomes)
+	for _, t := range trials {
+		if t.err == nil {
+			group := trialGroup{t.fault, t.contender}
+			groups[group] = append(groups[group], t.outcome)
+		}
+	}
+	return groups
+}
+
+// runTrials runs all the trials at the same time, since they mostly wait.
+func (b *bench) runTrials(ctx context.Context, trials []*trial) {
 	// Keys from earlier sections would delay the server's expiry notifications, which rueidislock needs.
-	if _, err := resp.Do(ctx, b.oneNode()[0], "FLUSHALL"); err != nil {
+	shared := b.servers.Servers()[0]
+	if _, err := resp.Do(ctx, shared.Addr(), "FLUSHALL"); err != nil {
 		b.recordFailure(err)
 	}
 
 	// Launching processes takes enough CPU to disturb a holder, so no trial runs until all are ready.
-	var trials []*trial
-	for _, f := range allFaults {
-		for _, s := range subjects {
-			for i := range trialsPerFault {
-				// Spread the faults evenly over half a TTL, so that they hit different points between two
-				// extensions. Each is in the middle of its share of that time.
-				delay := s.ttl / 2 * time.Duration(2*i+1) / (2 * trialsPerFault)
-				t := &trial{subject: s, fault: f, delay: delay, addr: b.oneNode()[0]}
-				trials = append(trials, t)
-				t.err = t.launch(ctx)
-			}
-		}
+	for _, t := range trials {
+		t.err = t.launch(ctx, shared)
 	}
 
 	var wg sync.WaitGroup
@@ -92,188 +123,99 @@ func (b *bench) faultTable(ctx context.Context, subjects []subject) string {
 	}
 	wg.Wait()
 
-	var rows [][]string
-	for group := range slices.Chunk(trials, trialsPerFault) {
-		rows = append(rows, b.faultRow(group))
-	}
-	return markdownTable([]string{
-		"Fault and library", "TTL", "Trials with overlap", "Stale writes", "Rejected by fencing", "Takeover",
-	}, rows)
-}
-
-// faultRow summarizes the trials of one fault and one subject.
-func (b *bench) faultRow(group []*trial) []string {
-	var overlaps, stale, fenced int
-	var takeovers []time.Duration
-	for _, t := range group {
-		if t.err != nil {
-			b.recordFailure(fmt.Errorf("%s, %s: %w", t.contender, t.fault, t.err))
-			continue
+	for _, t := range trials {
+		if t.err != nil && ctx.Err() == nil {
+			b.recordFailure(fmt.Errorf("%s, TTL %v, %s: %w", t.contender, t.ttl, t.fault, t.err))
 		}
-		overlaps += min(t.outcome.staleWrites, 1)
-		stale += t.outcome.staleWrites
-		fenced += t.outcome.fencedWrites
-		takeovers = append(takeovers, t.outcome.takeover)
-	}
-
-	first := group[0]
-	return []string{
-		fmt.Sprintf("%s: %s", first.fault, first.contender),
-		first.ttl.String(),
-		fmt.Sprintf("%d of %d", overlaps, len(takeovers)),
-		strconv.Itoa(stale),
-		strconv.Itoa(fenced),
-		fmt.Sprintf("%.1fs", quantile(takeovers, 0.5).Seconds()),
 	}
 }
 
-type trial struct {
-	subject
-	fault fault
-	delay time.Duration // from when the successor starts waiting until the fault
-	addr  string
+// outcomes are those of one group of trials.
+type outcomes []outcome
 
-	// These are set by launch.
-	name              string
-	link              *proxy.Proxy // between the holder and the server
-	holder, successor *worker
-
-	outcome outcome
-	err     error
+func (group outcomes) mean(value func(outcome) float64) float64 {
+	var sum float64
+	for _, o := range group {
+		sum += value(o)
+	}
+	return sum / float64(len(group))
 }
 
-type outcome struct {
-	takeover     time.Duration // from the fault to the successor's first write
-	staleWrites  int
-	fencedWrites int // the stale writes that a resource which checks tokens would reject
+func (group outcomes) where(keep func(outcome) bool) outcomes {
+	return slices.DeleteFunc(slices.Clone(group), func(o outcome) bool { return !keep(o) })
 }
 
-// A write is a holder's access to the resource.
-type write struct {
-	At    timestamp
-	Token int64
+func overlapSeconds(o outcome) float64  { return o.overlap.Seconds() }
+func takeoverSeconds(o outcome) float64 { return o.takeover.Seconds() }
+func unfencedWrites(o outcome) float64  { return float64(o.staleWrites - o.fencedWrites) }
+func wasTakenOver(o outcome) bool       { return o.takenOver }
+func wasAbandoned(o outcome) bool       { return !o.takenOver && !o.kept }
+func wasKept(o outcome) bool            { return o.kept }
+
+func (b *bench) keepOutcomes(group trialGroup, results outcomes) {
+	keep := func(m metric, value float64) { b.figureData.keep(string(group.fault), group.library, m, value) }
+	keep("two holders s", results.mean(overlapSeconds))
+	keep("unfenced writes", results.mean(unfencedWrites))
+	keep("share with no holder", float64(len(results.where(wasAbandoned)))/float64(len(results)))
+	if takenOver := results.where(wasTakenOver); len(takenOver) > 0 {
+		keep("takeover s", takenOver.mean(takeoverSeconds))
+	}
 }
 
-// judge counts the holder's writes that came after the successor's first. All libraries are judged alike; those
-// without fencing tokens report 0, so none of their writes counts as fenced.
-func judge(faultAt timestamp, holderWrites []write, successor write) outcome {
-	o := outcome{takeover: successor.At - faultAt}
-	for _, w := range holderWrites {
-		if w.At > successor.At {
-			o.staleWrites++
-			if w.Token < successor.Token {
-				o.fencedWrites++
+// overlapCell gives the mean and the longest time with two holders.
+func (group outcomes) overlapCell() string {
+	var longest time.Duration
+	for _, o := range group {
+		longest = max(longest, o.overlap)
+	}
+	switch {
+	case longest > 0:
+		return fmt.Sprintf("%.2f s (%.2f)", group.mean(overlapSeconds), longest.Seconds())
+	case len(group.where(wasAbandoned)) == len(group):
+		return "no holder"
+	default:
+		return "none"
+	}
+}
+
+// takeoverCell gives the mean time until the successor had the lock, or says why it never did.
+func (group outcomes) takeoverCell() string {
+	var parts []string
+	add := func(text string, trials int) {
+		if trials == len(group) {
+			parts = append(parts, text)
+		} else if trials > 0 {
+			parts = append(parts, fmt.Sprintf("%s (%d of %d)", text, trials, len(group)))
+		}
+	}
+	takenOver := group.where(wasTakenOver)
+	add(fmt.Sprintf("%.1f s", takenOver.mean(takeoverSeconds)), len(takenOver))
+	add("lock kept", len(group.where(wasKept)))
+	add("no holder", len(group.where(wasAbandoned)))
+	return strings.Join(parts, ", ")
+}
+
+// faultTable returns a Markdown table with a row for each fault and a column for each subject.
+func (b *bench) faultTable(
+	title string, subjects []subject, groups map[trialGroup]outcomes, cell func(outcomes) string,
+) string {
+	header := []string{title}
+	for _, s := range subjects {
+		library, _, _ := strings.Cut(s.contender, " ")
+		header = append(header, fmt.Sprintf("%s, %.0f s", library, s.ttl.Seconds()))
+	}
+
+	var rows [][]string
+	for _, f := range allFaults {
+		row := []string{string(f)}
+		for _, s := range subjects {
+			if group := groups[trialGroup{f, s.contender}]; len(group) == b.trials {
+				row = append(row, cell(group))
+			} else {
+				row = append(row, "failed")
 			}
 		}
+		rows = append(rows, row)
 	}
-	return o
-}
-
-// launch creates the trial's proxy and workers. The caller must call close, even after an error.
-func (t *trial) launch(ctx context.Context) (err error) {
-	t.name = rand.Text()
-	if t.link, err = proxy.Start(t.addr); err != nil {
-		return err
-	}
-	j := job{Task: "write", Contender: t.contender, TTL: t.ttl, Name: t.name, Addrs: []string{t.link.Addr()}}
-	if t.holder, err = newWorker(ctx, j); err != nil {
-		return err
-	}
-	j.Addrs = []string{t.addr}
-	t.successor, err = newWorker(ctx, j)
-	return err
-}
-
-func (t *trial) close() {
-	for _, w := range []*worker{t.holder, t.successor} {
-		if w != nil {
-			w.stop()
-		}
-	}
-	if t.link != nil {
-		t.link.Close()
-	}
-}
-
-func (t *trial) run(ctx context.Context) (outcome, error) {
-	holder, successor := t.holder, t.successor
-	ctx, cancel := context.WithTimeout(ctx, 3*t.ttl+maxTurnOverhead)
-	defer cancel()
-	context.AfterFunc(ctx, func() { // unblocks the calls of receive
-		holder.kill()
-		successor.kill()
-	})
-
-	if err := errors.Join(holder.start(), holder.receive(new(write)), successor.start()); err != nil {
-		return outcome{}, fmt.Errorf("waiting for the holder: %w", err)
-	}
-	holderWrites := make(chan []write, 1)
-	go func() { holderWrites <- receiveWrites(holder) }()
-
-	time.Sleep(t.delay)
-	faultAt := now()
-	if err := t.inject(ctx); err != nil {
-		return outcome{}, err
-	}
-	var successorWrite write
-	if err := successor.receive(&successorWrite); err != nil {
-		return outcome{}, fmt.Errorf("waiting for the successor: %w", err)
-	}
-	if successorWrite.At < faultAt {
-		return outcome{}, errors.New("the holder lost the lock before the fault")
-	}
-	go receiveWrites(successor) // keeps its pipe from filling up
-
-	if t.fault == paused {
-		if err := holder.cmd.Process.Signal(syscall.SIGCONT); err != nil {
-			return outcome{}, err
-		}
-	}
-	return judge(faultAt, <-holderWrites, successorWrite), ctx.Err()
-}
-
-func (t *trial) inject(ctx context.Context) error {
-	switch t.fault {
-	case killed:
-		return t.holder.cmd.Process.Kill()
-	case paused:
-		return t.holder.cmd.Process.Signal(syscall.SIGSTOP)
-	case partitioned:
-		t.link.Stall(proxy.Both)
-		return nil
-	default: // keyLost
-		const deleteMatching = `return redis.call('DEL', unpack(redis.call('KEYS', ARGV[1])))`
-		_, err := resp.Do(ctx, t.addr, "EVAL", deleteMatching, "0", "*"+t.name+"*")
-		return err
-	}
-}
-
-// receiveWrites collects a worker's writes until it exits.
-func receiveWrites(w *worker) (writes []write) {
-	for {
-		var next write
-		if w.receive(&next) != nil {
-			return writes
-		}
-		writes = append(writes, next)
-	}
-}
-
-// writeWhileHolding is the task that acquires the lock, and writes until it learns that the lock is lost.
-func writeWhileHolding(ctx context.Context, j job, lock lockFunc) error {
-	// Lock another name first, so that connecting and loading scripts are not part of the trial.
-	if err := errors.Join(lockAndRelease(ctx, lock, rand.Text()), waitForStart()); err != nil {
-		return err
-	}
-	held, err := lock(ctx, j.Name)
-	if err != nil {
-		return err
-	}
-	for holding := held.Context(); holding.Err() == nil; {
-		time.Sleep(workTime)
-		if err := report(write{At: now(), Token: held.Token()}); err != nil {
-			return err
-		}
-	}
-	return nil
+	return markdownTable(header, rows)
 }

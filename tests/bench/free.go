@@ -6,74 +6,73 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
-	"runtime"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
-	"github.com/redlatch/redlatch/internal/proxy"
+	"github.com/redlatch/redlatch/internal/testkit/proxy"
 )
 
 // This file measures locks that no other caller wants. A pair is an acquisition and its release.
 
+// networkDelay is added to each round trip, to stand for a server in another zone. With it, the
+// results hardly vary, so one round is enough.
+const networkDelay = 2 * time.Millisecond
+
+// extraRounds are added for 64 callers without a delay, where the closest libraries differ by about as
+// much as one library's turns do.
+const extraRounds = 4
+
 func (b *bench) latency(ctx context.Context) string {
 	one := load{addrs: b.oneNode(), processes: 1, callers: 1}
 	loopback := b.measureFree(ctx, allContenders, b.rounds, one)
-
-	// With a delay and few callers, the figures hardly vary, so one round is enough.
-	near := b.measureFree(ctx, allContenders, 1, one.delayed(2*time.Millisecond))
-	far := b.measureFree(ctx, allContenders, 1, one.delayed(10*time.Millisecond))
+	delayed := b.measureFree(ctx, allContenders, 1, one.delayed(networkDelay))
+	many := b.measureFree(ctx, allContenders, b.rounds, load{addrs: b.oneNode(), processes: 16, callers: 1})
+	b.keepMedians("one caller", loopback)
+	b.keepMedians("one caller, 2 ms", delayed)
 
 	return comparisonTable(allContenders, bareGoRedis,
 		column{"Loopback, p50 µs", loopback, medianLatency},
 		column{"Loopback, p99 µs", loopback, tailLatency},
-		column{"2 ms, p50 µs", near, medianLatency},
-		column{"10 ms, p50 µs", far, medianLatency},
-		column{"Allocations", loopback, allocations})
+		column{"2 ms, p50 µs", delayed, medianLatency},
+		column{"Allocations", loopback, allocations},
+		column{"16 processes, pairs/s", many, pairsPerSecond})
 }
 
 func (b *bench) throughput(ctx context.Context) string {
-	return b.throughputTable(ctx, load{addrs: b.oneNode(), processes: 1, callers: 64}, b.rounds)
-}
+	many := load{addrs: b.oneNode(), processes: 1, callers: 64}
+	loopback := b.measureFree(ctx, allContenders, b.rounds+extraRounds, many)
+	delayed := b.measureFree(ctx, allContenders, 1, many.delayed(networkDelay))
+	b.keepMedians("64 callers", loopback)
 
-func (b *bench) manyProcesses(ctx context.Context) string {
-	return b.throughputTable(ctx, load{addrs: b.oneNode(), processes: 16, callers: 1}, 1)
-}
-
-func (b *bench) throughputTable(ctx context.Context, l load, delayedRounds int) string {
-	loopback := b.measureFree(ctx, allContenders, b.rounds, l)
-	near := b.measureFree(ctx, allContenders, delayedRounds, l.delayed(2*time.Millisecond))
-	far := b.measureFree(ctx, allContenders, delayedRounds, l.delayed(10*time.Millisecond))
-
-	return comparisonTable(allContenders, bareGoRedis,
+	return comparisonTable(allContenders, rueidislockName,
 		column{"Loopback, pairs/s", loopback, pairsPerSecond},
-		column{"2 ms, pairs/s", near, pairsPerSecond},
-		column{"10 ms, pairs/s", far, pairsPerSecond})
+		column{"Client CPU, µs per pair", loopback, clientTime},
+		column{"Server CPU, µs per pair", loopback, serverTime},
+		column{"2 ms, pairs/s", delayed, pairsPerSecond})
 }
 
 func (b *bench) fiveNodes(ctx context.Context) string {
-	contenders := contendersWhere(func(c contender) bool {
-		return c.isRedlatch() || strings.HasPrefix(c.name, "redsync")
-	})
-	one := b.measureFree(ctx, contenders, b.rounds, load{addrs: b.servers.Addrs(), processes: 1, callers: 1})
-	many := b.measureFree(ctx, contenders, b.rounds, load{addrs: b.servers.Addrs(), processes: 1, callers: 64})
+	contenders := contendersNamed(redlatchGoRedis, fencingGoRedis, redsyncGoRedis, redsyncRedigo)
+	nodes := b.servers.Addrs()
+	one := b.measureFree(ctx, contenders, b.rounds, load{addrs: nodes, processes: 1, callers: 1})
+	many := b.measureFree(ctx, contenders, b.rounds+extraRounds, load{addrs: nodes, processes: 1, callers: 64})
 
 	return comparisonTable(contenders, redsyncGoRedis,
 		column{"One caller, p50 µs", one, medianLatency},
-		column{"64 callers, pairs/s", many, pairsPerSecond})
+		column{"64 callers, pairs/s", many, pairsPerSecond},
+		column{"Client CPU, µs per pair", many, clientTime},
+		column{"CPU of all servers, µs per pair", many, serverTime})
 }
 
 func (b *bench) persistence(ctx context.Context) string {
-	contenders := contendersNamed(redlatchGoRedis, fencingGoRedis, redsyncGoRedis, redislockGoRedis, rueidislockName)
-	measure := func(addrs []string, callers int) results {
-		return b.measureFree(ctx, contenders, 1, load{addrs: addrs, processes: 1, callers: callers})
+	contenders := contendersNamed(redlatchGoRedis, redsyncGoRedis, redislockGoRedis, rueidislockName)
+	measure := func(callers int) results {
+		return b.measureFree(ctx, contenders, b.rounds, load{addrs: b.durable.Addrs(), processes: 1, callers: callers})
 	}
 	return comparisonTable(contenders, "",
-		column{"One caller, no persistence, p50 µs", measure(b.oneNode(), 1), medianLatency},
-		column{"With fsync, p50 µs", measure(b.durable.Addrs(), 1), medianLatency},
-		column{"64 callers, no persistence, pairs/s", measure(b.oneNode(), 64), pairsPerSecond},
-		column{"With fsync, pairs/s", measure(b.durable.Addrs(), 64), pairsPerSecond})
+		column{"One caller, p50 µs", measure(1), medianLatency},
+		column{"64 callers, pairs/s", measure(64), pairsPerSecond})
 }
 
 // A load is a number of callers that each lock their own name in a loop.
@@ -106,7 +105,7 @@ func (b *bench) measureFree(ctx context.Context, contenders []contender, rounds 
 		if err != nil {
 			return nil, err
 		}
-		total := samples[0] // latency is reported only for single processes
+		total := samples[0] // the other metrics are reported only for single processes
 		for _, s := range samples[1:] {
 			total[pairsPerSecond] += s[pairsPerSecond]
 		}
@@ -128,12 +127,17 @@ func lockFreeNames(ctx context.Context, j job, lock lockFunc) error {
 		return err
 	}
 
-	var before, after runtime.MemStats
-	runtime.ReadMemStats(&before)
+	before, err := readUsage(ctx, j.Addrs)
+	if err != nil {
+		return err
+	}
 	if err := concurrently(j.Callers, func(i int) error { return callers[i].run(ctx, 1, j.Duration) }); err != nil {
 		return err
 	}
-	runtime.ReadMemStats(&after)
+	after, err := readUsage(ctx, j.Addrs)
+	if err != nil {
+		return err
+	}
 
 	var latencies []time.Duration
 	var rate float64
@@ -141,11 +145,14 @@ func lockFreeNames(ctx context.Context, j job, lock lockFunc) error {
 		latencies = append(latencies, c.latencies...)
 		rate += float64(len(c.latencies)) / c.elapsed.Seconds()
 	}
+	pairs := float64(len(latencies))
 	return report(sample{
 		pairsPerSecond: rate,
 		medianLatency:  microseconds(quantile(latencies, 0.5)),
 		tailLatency:    microseconds(quantile(latencies, 0.99)),
-		allocations:    float64(after.Mallocs-before.Mallocs) / float64(len(latencies)),
+		allocations:    float64(after.allocations-before.allocations) / pairs,
+		clientTime:     microseconds(after.client-before.client) / pairs,
+		serverTime:     microseconds(after.servers-before.servers) / pairs,
 	})
 }
 

@@ -17,19 +17,20 @@ const (
 	pauseTime = 3 * time.Millisecond
 )
 
-// waitingContenders are the libraries that can wait for a lock, without their minor variants.
-var waitingContenders = contendersWhere(func(c contender) bool {
-	variant := c.name == redsyncRedigo || c.readsToken() && c.name != fencingGoRedis
-	return (c.isRedlatch() || c.isPeer()) && !variant
-})
+// waitingContenders are the libraries that can wait for a lock. The Redis client makes little difference here.
+var waitingContenders = contendersNamed(
+	redlatchGoRedis, fencingGoRedis, redsyncGoRedis, redislockGoRedis, rueidislockName)
 
 func (b *bench) handOver(ctx context.Context) string {
 	two, eight, fifty := b.measureGaps(ctx, 2), b.measureGaps(ctx, 8), b.measureGaps(ctx, 50)
-	return comparisonTable(waitingContenders, rueidislockName,
+	b.keepMedians("8 processes, one lock", eight)
+
+	return comparisonTable(waitingContenders, "",
 		column{"2 processes, p50 µs", two, medianGap},
 		column{"8 processes, p50 µs", eight, medianGap},
 		column{"50 processes, p50 µs", fifty, medianGap},
-		column{"8 processes, fewest grants to one", eight, fewestGrants})
+		column{"8 processes, fewest grants to one", eight, fewestGrants},
+		column{"1,000 goroutines, hand-overs/s", b.measureLocalHandOvers(ctx), handOversPerSecond})
 }
 
 func (b *bench) measureGaps(ctx context.Context, processes int) results {
@@ -62,8 +63,8 @@ func (b *bench) measureGaps(ctx context.Context, processes int) results {
 	})
 }
 
-func (b *bench) localHandOver(ctx context.Context) string {
-	local := b.inTurns(ctx, waitingContenders, 1, func(ctx context.Context, c contender) (sample, error) {
+func (b *bench) measureLocalHandOvers(ctx context.Context) results {
+	return b.inTurns(ctx, waitingContenders, 1, func(ctx context.Context, c contender) (sample, error) {
 		holdsByProcess, err := runWorkers[[]hold](ctx, job{
 			Task: "contend", Contender: c.name, Addrs: b.oneNode(), Name: rand.Text(),
 			Callers: 1000, Duration: b.turn,
@@ -74,7 +75,6 @@ func (b *bench) localHandOver(ctx context.Context) string {
 		holds, err := mergeHolds(holdsByProcess)
 		return sample{handOversPerSecond: float64(len(holds)) / b.turn.Seconds()}, err
 	})
-	return comparisonTable(waitingContenders, "", column{"Hand-overs/s", local, handOversPerSecond})
 }
 
 // A hold is an interval in which a caller had the lock.

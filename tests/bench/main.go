@@ -1,8 +1,9 @@
 // Bench compares redlatch with other lock libraries and with the bare Redis clients. It needs Unix and
-// redis-server, and takes about ten minutes. docs/benchmarks.md describes the method.
+// redis-server, and takes about nine minutes. docs/benchmarks.md describes the method.
 //
-//	go run . -only latency,throughput            # print two sections
-//	go run . -write ../../docs/benchmarks.md     # regenerate all the tables in the document
+//	go run . -only latency,throughput   # print two sections
+//	go run . -write                     # regenerate the document's tables and the figure's data
+//	go run ./figure                     # draw the figure from that data
 //
 // Every measurement runs in new worker processes, which are copies of this program.
 package main
@@ -30,14 +31,18 @@ type section struct {
 var sections = []section{
 	{"latency", (*bench).latency},
 	{"throughput", (*bench).throughput},
-	{"processes", (*bench).manyProcesses},
 	{"nodes", (*bench).fiveNodes},
 	{"persistence", (*bench).persistence},
 	{"handover", (*bench).handOver},
-	{"local", (*bench).localHandOver},
 	{"held", (*bench).heldLeases},
 	{"faults", (*bench).faults},
 }
+
+// These are the files that -write updates, relative to this folder.
+const (
+	documentPath   = "../../docs/benchmarks.md"
+	figureDataPath = "figure/data.json"
+)
 
 func main() {
 	runWorkerIfRequested()
@@ -48,17 +53,19 @@ func main() {
 		names = append(names, s.name)
 	}
 	only := flag.String("only", strings.Join(names, ","), "comma-separated `sections` to run")
-	document := flag.String("write", "", "Markdown `file` in which to replace these sections' tables")
-	turn := flag.Duration("turn", time.Second, "how long each contender runs at a time")
-	rounds := flag.Int("rounds", 3, "how many turns each contender gets; tables show the median")
+	write := flag.Bool("write", false, "update these sections in "+documentPath+" and "+figureDataPath)
+	var s settings
+	flag.DurationVar(&s.turn, "turn", time.Second, "how long each contender runs at a time")
+	flag.IntVar(&s.rounds, "rounds", 3, "how many turns each contender gets; tables show the median")
+	flag.IntVar(&s.trials, "trials", 5, "how often each library suffers each fault")
 	flag.Parse()
 
-	if err := run(strings.Split(*only, ","), *document, *turn, *rounds); err != nil {
+	if err := run(strings.Split(*only, ","), *write, s); err != nil {
 		log.Fatal(err)
 	}
 }
 
-func run(names []string, document string, turn time.Duration, rounds int) (err error) {
+func run(names []string, write bool, config settings) (err error) {
 	var selected []section
 	for _, name := range names {
 		i := slices.IndexFunc(sections, func(s section) bool { return s.name == name })
@@ -70,7 +77,7 @@ func run(names []string, document string, turn time.Duration, rounds int) (err e
 
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
-	b, err := newBench(ctx, turn, rounds)
+	b, err := newBench(ctx, config)
 	if err != nil {
 		return err
 	}
@@ -78,13 +85,16 @@ func run(names []string, document string, turn time.Duration, rounds int) (err e
 
 	for _, s := range selected {
 		log.Printf("measuring %s", s.name)
+		start := time.Now()
 		tables := s.measure(b, ctx) + "\n" + b.conditions + "\n"
 		if err := ctx.Err(); err != nil {
 			return err
 		}
+		log.Printf("%s took %v", s.name, time.Since(start).Round(time.Second))
 		fmt.Printf("## %s\n\n%s\n", s.name, tables)
-		if document != "" {
-			if err := replaceSection(document, s.name, tables); err != nil {
+		if write {
+			err := errors.Join(replaceSection(documentPath, s.name, tables), b.figureData.mergeInto(figureDataPath))
+			if err != nil {
 				return err
 			}
 		}

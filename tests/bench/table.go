@@ -6,21 +6,30 @@ import (
 	"strings"
 )
 
-// A metric is a kind of figure.
-type metric int
+// A metric is a kind of measurement. Its value is its name in the figure's data.
+type metric string
 
 const (
-	medianLatency metric = iota
-	tailLatency
-	allocations
-	pairsPerSecond
-	medianGap
-	handOversPerSecond
-	fewestGrants
-	bytesPerLease
-	serverBytesPerLease
-	goroutinesPerLease
+	medianLatency       metric = "p50 µs"
+	tailLatency         metric = "p99 µs"
+	allocations         metric = "allocations per pair"
+	pairsPerSecond      metric = "pairs/s"
+	clientTime          metric = "client µs per pair"
+	serverTime          metric = "server µs per pair"
+	medianGap           metric = "p50 gap µs"
+	handOversPerSecond  metric = "hand-overs/s"
+	fewestGrants        metric = "fewest grants"
+	bytesPerLease       metric = "bytes per lease"
+	serverBytesPerLease metric = "server bytes per lease"
+	goroutinesPerLease  metric = "goroutines per lease"
 )
+
+func (m metric) format(value float64) string {
+	if m == clientTime || m == serverTime {
+		return fmt.Sprintf("%.1f", value)
+	}
+	return withCommas(value)
+}
 
 func (m metric) higherIsBetter() bool {
 	return m == pairsPerSecond || m == handOversPerSecond || m == fewestGrants
@@ -61,9 +70,9 @@ func (col column) cell(name, baseline string) string {
 		return "failed"
 	}
 	if base, _ := col.results.median(baseline, col.metric); base > 0 {
-		return fmt.Sprintf("%s (%.2f)", withCommas(value), value/base)
+		return fmt.Sprintf("%s (%.2f)", col.metric.format(value), value/base)
 	}
-	return withCommas(value)
+	return col.metric.format(value)
 }
 
 // tolerance is the relative difference below which a verdict calls two figures even.

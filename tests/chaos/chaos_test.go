@@ -15,8 +15,8 @@ import (
 
 	"github.com/redis/go-redis/v9/logging"
 
-	"github.com/redlatch/redlatch/conformance/checker"
 	"github.com/redlatch/redlatch/conformance/redistest"
+	"github.com/redlatch/redlatch/tests/checker"
 	"github.com/redlatch/redlatch/tests/leaks"
 	"github.com/redlatch/redlatch/tests/workload"
 )

@@ -41,7 +41,6 @@ func serverConfig(t *testing.T, n int, args ...string) *redistest.Config {
 
 func newDeployment(t *testing.T, servers []*redistest.Server) *deployment {
 	redistest.NeedReal(t, servers)
-	redistest.NeedFaults(t, servers)
 	d := &deployment{}
 	for _, s := range servers {
 		d.servers = append(d.servers, &server{Server: s})

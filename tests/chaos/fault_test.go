@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/redlatch/redlatch/internal/backoff"
-	"github.com/redlatch/redlatch/internal/proxy"
+	"github.com/redlatch/redlatch/internal/testkit/proxy"
 )
 
 // A fault breaks something for a random time.

@@ -11,9 +11,9 @@ import (
 	"time"
 
 	"github.com/redlatch/redlatch"
-	"github.com/redlatch/redlatch/conformance/checker"
 	"github.com/redlatch/redlatch/internal/backoff"
-	"github.com/redlatch/redlatch/internal/proxy"
+	"github.com/redlatch/redlatch/internal/testkit/proxy"
+	"github.com/redlatch/redlatch/tests/checker"
 	"github.com/redlatch/redlatch/tests/workload"
 	"github.com/redlatch/redlatch/tests/workload/adapter"
 )

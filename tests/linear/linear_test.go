@@ -35,29 +35,22 @@ const (
 func randomTTL() time.Duration { return minTTL + rand.N(maxTTL-minTTL) }
 
 // A lockKind returns a random way of holding a lock.
-type lockKind func(p *redlatch.Provider, name string, opts redlatch.LockOptions) (redlatch.Locker, error)
+type lockKind func(p *redlatch.Provider, name string, opts redlatch.LockOptions) redlatch.Locker
 
-func mutex(p *redlatch.Provider, name string, opts redlatch.LockOptions) (redlatch.Locker, error) {
+func mutex(p *redlatch.Provider, name string, opts redlatch.LockOptions) redlatch.Locker {
 	return p.Mutex(name).With(opts)
 }
 
-func rwMutex(p *redlatch.Provider, name string, opts redlatch.LockOptions) (redlatch.Locker, error) {
-	m, err := p.RWMutex(name).With(opts)
-	if err != nil || rand.N(3) == 0 {
-		return m, err
+func rwMutex(p *redlatch.Provider, name string, opts redlatch.LockOptions) redlatch.Locker {
+	m := p.RWMutex(name).With(opts)
+	if rand.N(3) == 0 {
+		return m
 	}
-	return m.RLocker(), nil
+	return m.RLocker()
 }
 
-func semaphore(p *redlatch.Provider, name string, opts redlatch.LockOptions) (redlatch.Locker, error) {
-	s, err := p.Semaphore(name, 4)
-	if err != nil {
-		return nil, err
-	}
-	if s, err = s.With(opts); err != nil {
-		return nil, err
-	}
-	return s.LockerN(1 + rand.N(3))
+func semaphore(p *redlatch.Provider, name string, opts redlatch.LockOptions) redlatch.Locker {
+	return p.Semaphore(name, 4).With(opts).LockerN(1 + rand.N(3))
 }
 
 // useOnce acquires a lock and does a few random things with it. It ignores errors, which the faults and the
@@ -110,11 +103,7 @@ func run(t *testing.T, server core.Scripter, kind lockKind, bug bug) *recorder {
 		wg.Go(func() {
 			defer p.Close()
 			for ctx.Err() == nil {
-				lock, err := kind(p, name, redlatch.LockOptions{TTL: randomTTL()})
-				if err != nil {
-					t.Error(err)
-					return
-				}
+				lock := kind(p, name, redlatch.LockOptions{TTL: randomTTL()})
 				useOnce(ctx, lock)
 			}
 		})
@@ -245,7 +234,7 @@ func TestModelKnowsWhenHoldersExpire(t *testing.T) {
 		{"before the TTL ends", []request{acquire(long)}, refused},
 		{"after the TTL has ended", []request{acquire(short)}, ok},
 		{"after an extension", []request{acquire(short), {Script: "extend", TTL: long}}, refused},
-		{"after a late request to shorten", []request{acquire(short), setTTL(long, 2), setTTL(short, 1)}, refused},
+		{"after a repeated request to shorten", []request{acquire(short), setTTL(long, 1), setTTL(short, 1)}, refused},
 		{"during a minimum hold time", []request{acquire(short), {Script: "release", TTL: long}}, refused},
 		{"after a release", []request{acquire(long), {Script: "release"}}, ok},
 	} {

@@ -11,9 +11,9 @@ import (
 	"github.com/anishathalye/porcupine"
 )
 
-// A request is a call of one of the scripts in core/lua.
+// A request is a call of one of the scripts in core/engine/lua.
 type request struct {
-	Script string // "acquire", "extend", "setttl" or "release"
+	Script string // "acquire", "check", "extend", "setttl" or "release"
 	ID     string
 	TTL    time.Duration // for a release, the minimum hold time or 0
 
@@ -23,9 +23,13 @@ type request struct {
 	ClaimWindow time.Duration // 0 unless the caller waits
 	Ticket      int64
 
+	// For release.
+	LeavesTombstone bool
+
 	// For setttl.
 	Version    int64
 	MayShorten bool
+	Overtaken  bool // a request of this ID with a higher version had started before this one ended
 
 	// The script ran at some instant in between.
 	Start, End time.Duration
@@ -73,13 +77,16 @@ type lock struct {
 	holders   map[string]holder
 	queue     []waiter
 	lastToken int64
+
+	tombstones []string // sorted; they outlast a run
 }
 
 var model = (&porcupine.NondeterministicModel{
 	Init: func() []any { return []any{lock{holders: map[string]holder{}}} },
 	Equal: func(a, b any) bool {
 		x, y := a.(lock), b.(lock)
-		return x.lastToken == y.lastToken && maps.Equal(x.holders, y.holders) && slices.Equal(x.queue, y.queue)
+		return x.lastToken == y.lastToken && maps.Equal(x.holders, y.holders) && slices.Equal(x.queue, y.queue) &&
+			slices.Equal(x.tombstones, y.tombstones)
 	},
 	Step: func(state, input, output any) (next []any) {
 		req := input.(request)
@@ -92,7 +99,9 @@ var model = (&porcupine.NondeterministicModel{
 	},
 }).ToModel()
 
-func (l lock) clone() lock { return lock{maps.Clone(l.holders), slices.Clone(l.queue), l.lastToken} }
+func (l lock) clone() lock {
+	return lock{maps.Clone(l.holders), slices.Clone(l.queue), l.lastToken, slices.Clone(l.tombstones)}
+}
 
 // expire returns every state that the lock may be in when req runs.
 func (l lock) expire(req request) []lock {
@@ -120,11 +129,18 @@ func (l *lock) apply(req request, got reply) bool {
 	case "release":
 		return l.release(req) == got.Status
 	default:
+		// A node may still have the versions of an ID that a late acquire has admitted again.
+		if req.MayShorten && req.Overtaken && got.Status == refused {
+			return true
+		}
 		return l.extend(req) == got.Status
 	}
 }
 
 func (l *lock) acquire(req request, got reply) bool {
+	if slices.Contains(l.tombstones, req.ID) {
+		return got.Status == refused
+	}
 	waits := req.ClaimWindow != 0
 
 	// A late call of a holder that has released the lock changes nothing during its minimum hold time.
@@ -199,7 +215,8 @@ func (l *lock) checkGrant(req request, got reply) bool {
 
 func (l *lock) extend(req request) (status int64) {
 	h, isHolder := l.holders[req.ID]
-	if !isHolder {
+	isOutdated := req.MayShorten && req.Version < h.version
+	if !isHolder || isOutdated {
 		return refused
 	}
 
@@ -216,6 +233,9 @@ func (l *lock) release(req request) (status int64) {
 	h, wasHolder := l.holders[req.ID]
 	_, wasReleased := l.holders[releasedBy+req.ID]
 
+	if i, found := slices.BinarySearch(l.tombstones, req.ID); req.LeavesTombstone && !found {
+		l.tombstones = slices.Insert(l.tombstones, i, req.ID)
+	}
 	delete(l.holders, req.ID)
 	delete(l.holders, reservedFor+req.ID)
 	l.dequeue(req.ID)

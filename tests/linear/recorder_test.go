@@ -32,9 +32,10 @@ type recorder struct {
 	slots   chan struct{} // has an element for each delivery in progress
 	stopped chan struct{}
 
-	mu      sync.Mutex
-	history []porcupine.Operation
-	counts  map[string]int // of each fault, and of each script and status
+	mu       sync.Mutex
+	history  []porcupine.Operation
+	counts   map[string]int   // of each fault, and of each script and status
+	versions map[string]int64 // the highest that each ID has sent
 }
 
 // maxConcurrentCalls keeps the search short. It grows exponentially with the number of calls that overlap.
@@ -44,6 +45,7 @@ func newRecorder(t *testing.T, server core.Scripter, bug bug) *recorder {
 	return &recorder{
 		t: t, server: server, bug: bug, epoch: time.Now(),
 		slots: make(chan struct{}, maxConcurrentCalls), stopped: make(chan struct{}), counts: map[string]int{},
+		versions: map[string]int64{},
 	}
 }
 
@@ -103,6 +105,9 @@ func (r *recorder) deliver(source string, keys, args []string) (any, error) {
 	}
 
 	script := scriptName(source)
+	if script == "wake" { // it changes nothing that the model knows
+		return r.server.Eval(context.Background(), source, keys, args)
+	}
 	if script == "acquire" && len(args) > entryArg && args[entryArg] != "" {
 		// With its usual claim window, one abandoned waiter would stop the run for a large part of it.
 		entry := strings.Fields(args[entryArg])
@@ -114,6 +119,10 @@ func (r *recorder) deliver(source string, keys, args []string) (any, error) {
 		r.bug(script, args)
 	}
 
+	r.mu.Lock()
+	r.versions[req.ID] = max(r.versions[req.ID], req.Version)
+	r.mu.Unlock()
+
 	req.Start = time.Since(r.epoch)
 	value, err := r.server.Eval(context.Background(), source, keys, args)
 	req.End = time.Since(r.epoch)
@@ -124,6 +133,7 @@ func (r *recorder) deliver(source string, keys, args []string) (any, error) {
 
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	req.Overtaken = req.Version < r.versions[req.ID]
 	got := parseReply(value)
 	r.history = append(r.history, operation(req, got))
 	r.counts[script+" "+statusNames[got.Status]]++
@@ -134,7 +144,7 @@ func operation(req request, got reply) porcupine.Operation {
 	return porcupine.Operation{Input: req, Output: got, Call: int64(req.Start), Return: int64(req.End)}
 }
 
-var scriptHeader = regexp.MustCompile(`^(acquire|extend|setttl|release)\.lua:`)
+var scriptHeader = regexp.MustCompile(`^(acquire|check|extend|setttl|wake|release)\.lua:`)
 
 func scriptName(source string) string {
 	for _, comment := range strings.Split(source, "\n-- ") {
@@ -153,10 +163,10 @@ const (
 	modeArg, acquireTTLArg, tokensArg, entryArg, ticketArg = 1, 2, 4, 5, 7
 
 	// extend.lua and setttl.lua
-	extendTTLArg, versionArg, mayShortenArg = 1, 3, 4
+	extendTTLArg, versionArg, mayShortenArg = 1, 4, 5
 
 	// release.lua
-	minHoldArg = 3
+	minHoldArg, tombstoneArg = 3, 4
 )
 
 func parseRequest(script string, args []string) request {
@@ -180,9 +190,9 @@ func parseRequest(script string, args []string) request {
 		req.TTL = millis(args, extendTTLArg)
 	case "setttl":
 		req.TTL, req.Version = millis(args, extendTTLArg), number(args, versionArg)
-		req.MayShorten = len(args) <= mayShortenArg
+		req.MayShorten = number(args, mayShortenArg) == 1
 	case "release":
-		req.TTL = millis(args, minHoldArg)
+		req.TTL, req.LeavesTombstone = millis(args, minHoldArg), number(args, tombstoneArg) == 1
 	}
 	return req
 }
@@ -194,7 +204,9 @@ func parseReply(value any) reply {
 	}
 	var fields [5]int64
 	for i, field := range array {
-		fields[i] = field.(int64)
+		if _, isObstacle := field.([]any); !isObstacle {
+			fields[i] = field.(int64)
+		}
 	}
 
 	if fields[0] == queued {

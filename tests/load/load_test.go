@@ -10,9 +10,9 @@ import (
 	"time"
 
 	"github.com/redlatch/redlatch"
-	"github.com/redlatch/redlatch/conformance/checker"
 	"github.com/redlatch/redlatch/conformance/redistest"
 	"github.com/redlatch/redlatch/internal/backoff"
+	"github.com/redlatch/redlatch/tests/checker"
 	"github.com/redlatch/redlatch/tests/leaks"
 	"github.com/redlatch/redlatch/tests/workload"
 	"github.com/redlatch/redlatch/tests/workload/adapter"
@@ -93,9 +93,7 @@ func TestRealServer(t *testing.T) {
 
 			l := newLoad(expiry, 40, 20)
 			command := adapter.Commands(t, servers[0].Addr())
-			if servers[0].Kind() != redistest.Given { // a server that was given has other keys too
-				l.servers = append(l.servers, command)
-			}
+			l.servers = append(l.servers, command)
 			for range 3 {
 				node, closeClient, err := adapter.Dial(client, adapter.Node{Addrs: redistest.Addrs(servers)}, false)
 				if err != nil {

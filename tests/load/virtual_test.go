@@ -113,6 +113,7 @@ func (s setup) run(t *testing.T, names int, rng *rand.Rand) {
 	}
 
 	time.Sleep(l.config.MaxKeyTTL(workload.StateKey) + l.config.MaxKeyTTL(workload.MarkKey))
+	time.Sleep(l.config.MaxKeyTTL(workload.TombstonesKey))
 	for _, node := range cluster.Nodes {
 		if keys, errs := node.Keys(), node.ScriptErrors(); len(keys) > 0 || len(errs) > 0 {
 			t.Errorf("%v is left with the keys %q and the script errors %q", node, keys, errs)

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/redlatch/redlatch/internal/want"
+	"github.com/redlatch/redlatch/internal/testkit/want"
 )
 
 // This test fails if a line that a mutant changes has been edited, or if the mutant's test has been renamed.

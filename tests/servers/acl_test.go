@@ -16,7 +16,6 @@ import (
 	"github.com/redlatch/redlatch"
 	"github.com/redlatch/redlatch/admin"
 	"github.com/redlatch/redlatch/conformance/redistest"
-	"github.com/redlatch/redlatch/owned"
 )
 
 const aclKeyPrefix = "app:"
@@ -184,22 +183,22 @@ var optionalFeatures = map[string]scenario{
 		return steps(func() error { return handOver(ctx, p.RWMutex(name)) }, func() error { return p.Ping(ctx) })
 	},
 	"Semaphores": func(ctx context.Context, p *redlatch.Provider, name string) error {
-		semaphore := newSemaphore(p, name, 1)
+		semaphore := p.Semaphore(name, 1)
 		if _, err := semaphore.Available(ctx); err != nil {
 			return err
 		}
 		return handOver(ctx, semaphore.Locker())
 	},
 	"`Lease.Extend`": func(ctx context.Context, p *redlatch.Provider, name string) error {
-		mutex, _ := p.Mutex(name).With(redlatch.LockOptions{TTL: time.Minute})
+		mutex := p.Mutex(name).With(redlatch.LockOptions{TTL: time.Minute})
 		return redlatch.Do(ctx, mutex, func(ctx context.Context) error {
 			lease, _ := redlatch.FromContext(ctx)
 			return lease.Extend(ctx, time.Hour)
 		})
 	},
 	"Owned locks": func(ctx context.Context, p *redlatch.Provider, name string) error {
-		lock := owned.New(p.Client(), name)
-		if _, err := lock.Acquire(ctx, "owner", time.Minute, []byte("data")); err != nil {
+		lock := p.OwnedLock(name)
+		if _, err := lock.TryAcquire(ctx, "owner", time.Minute, []byte("data")); err != nil {
 			return err
 		}
 		if _, err := lock.Renew(ctx, "owner", time.Hour); err != nil {
@@ -207,13 +206,10 @@ var optionalFeatures = map[string]scenario{
 		}
 		return lock.Release(ctx, "owner")
 	},
-	"Names that contain `}` but no hash tag": func(ctx context.Context, p *redlatch.Provider, name string) error {
-		return useMutex(ctx, p, name+"}")
-	},
 }
 
 func useEveryFeature(ctx context.Context, p *redlatch.Provider, name string) error {
-	err := useMutex(ctx, p, "{tag}"+name)
+	err := errors.Join(useMutex(ctx, p, "{tag}"+name), useMutex(ctx, p, name+"}"))
 	for feature, use := range optionalFeatures {
 		if err == nil {
 			err = use(ctx, p, name+"/"+strings.Fields(feature)[0])
@@ -312,10 +308,12 @@ func TestDocumentedUserHasEveryCommandOfTheScripts(t *testing.T) {
 	t.Parallel()
 	doc := readACLDoc(t)
 	files, _ := filepath.Glob("../../*/lua/*.lua")
-	if len(files) == 0 {
-		t.Fatal("found no scripts")
+	engineFiles, _ := filepath.Glob("../../core/engine/lua/*.lua")
+	transportFiles, _ := filepath.Glob("../../core/internal/transport/*.lua")
+	if len(files) == 0 || len(engineFiles) == 0 || len(transportFiles) == 0 {
+		t.Fatal("the scripts have moved")
 	}
-	for _, file := range files {
+	for _, file := range slices.Concat(files, engineFiles, transportFiles) {
 		source, err := os.ReadFile(file)
 		if err != nil {
 			t.Fatal(err)
@@ -375,9 +373,9 @@ func TestErrorNamesDeniedKey(t *testing.T) {
 				patterns []string
 				denied   string
 			}{
-				{1, []string{"~app:*"}, "{app:job}:state"},
-				{1, []string{"~{app:*"}, "app:job"},
-				{3, []string{"~app:job", "~{app:job}:*"}, "app:redlatch:mark"},
+				{1, []string{"~app:job"}, "app:job{app:job}:redlatch:state"},
+				{1, []string{"~app:job{*"}, "app:job"},
+				{3, []string{"~app:job", "~app:job{app:job}:redlatch:*"}, "app:mark:redlatch"},
 			} {
 				endpoints := endpointsWith(t, servers[:tt.nodes], rights, tt.patterns)
 				p := c.connect(t, &redlatch.Options{KeyPrefix: aclKeyPrefix}, endpoints...)

@@ -3,6 +3,7 @@ package servers_test
 import (
 	"context"
 	"crypto/tls"
+	"fmt"
 	"net"
 	"slices"
 	"sync/atomic"
@@ -32,7 +33,6 @@ type endpoint struct {
 	username, password string
 	database           int
 	tls                *tls.Config
-	connLifetime       time.Duration // ignored by go-redis, which never needs it
 }
 
 func endpointAt(addr string) endpoint { return endpoint{addrs: []string{addr}} }
@@ -94,7 +94,6 @@ func dialRueidis(t testing.TB, e endpoint) core.Scripter {
 	c, err := rueidis.NewClient(rueidis.ClientOption{
 		InitAddress: slices.Clone(e.addrs), Sentinel: rueidis.SentinelOption{MasterSet: e.primaryName},
 		Username: e.username, Password: e.password, SelectDB: e.database, TLSConfig: e.tls,
-		ConnLifetime: e.connLifetime,
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -108,7 +107,6 @@ func dialValkey(t testing.TB, e endpoint) core.Scripter {
 	c, err := valkey.NewClient(valkey.ClientOption{
 		InitAddress: slices.Clone(e.addrs), Sentinel: valkey.SentinelOption{MasterSet: e.primaryName},
 		Username: e.username, Password: e.password, SelectDB: e.database, TLSConfig: e.tls,
-		ConnLifetime: e.connLifetime,
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -121,7 +119,7 @@ func dialRedigo(t testing.TB, e endpoint) core.Scripter {
 	dial := func(ctx context.Context) (conn redigo.Conn, err error) {
 		addr := e.addrs[0]
 		if e.primaryName != "" {
-			if addr, err = lookUpPrimary(ctx, addr, e.primaryName); err != nil {
+			if addr, err = lookUpPrimary(ctx, e); err != nil {
 				return nil, err
 			}
 		}
@@ -131,14 +129,28 @@ func dialRedigo(t testing.TB, e endpoint) core.Scripter {
 	}
 
 	// By default a pool keeps no connections at all. This is the size in redigo's own example.
-	pool := &redigo.Pool{MaxIdle: 3, MaxConnLifetime: e.connLifetime, DialContext: dial}
+	pool := &redigo.Pool{MaxIdle: 3, DialContext: dial}
 	t.Cleanup(func() { pool.Close() })
 	return redigoadapter.New(pool)
 }
 
-// lookUpPrimary asks a Sentinel for the primary's address, which redigo leaves to the application.
-func lookUpPrimary(ctx context.Context, sentinelAddr, name string) (string, error) {
-	conn, err := redigo.DialContext(ctx, "tcp", sentinelAddr)
+// lookUpPrimary asks each Sentinel in turn for the primary's address, which redigo leaves to the application.
+func lookUpPrimary(ctx context.Context, e endpoint) (string, error) {
+	var failures []error
+	for _, sentinelAddr := range e.addrs {
+		addr, err := askSentinel(ctx, sentinelAddr, e.primaryName)
+		if err == nil {
+			return addr, nil
+		}
+		failures = append(failures, err)
+	}
+	return "", fmt.Errorf("no Sentinel names the primary: %v", failures)
+}
+
+func askSentinel(ctx context.Context, sentinelAddr, name string) (string, error) {
+	const timeout = time.Second
+	conn, err := redigo.DialContext(ctx, "tcp", sentinelAddr,
+		redigo.DialConnectTimeout(timeout), redigo.DialReadTimeout(timeout))
 	if err != nil {
 		return "", err
 	}

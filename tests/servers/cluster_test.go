@@ -177,11 +177,11 @@ func TestLeasesSurviveKilledClusterPrimary(t *testing.T) {
 	cluster := startReplicatedCluster(t, 3*time.Second)
 	primary, replica, tag := cluster.primaries[0], cluster.replicas[0], shardTags[0]
 
-	var leases []*redlatch.Lease
+	var holders []*holder
 	var waiters []*waiter
 	for _, c := range clusterClients {
-		holder := c.connect(t, frequentExtensions(), cluster.endpoint())
-		leases = append(leases, lockEachKind(t, holder, tag+c.name)...)
+		p := c.connect(t, frequentExtensions(), cluster.endpoint())
+		holders = append(holders, holdEveryKind(t, p, tag+c.name))
 
 		mutex := c.connect(t, nil, cluster.endpoint()).Mutex(tag + c.name + "/mutex")
 		waiters = append(waiters, startWaiter(t, mutex))
@@ -192,11 +192,16 @@ func TestLeasesSurviveKilledClusterPrimary(t *testing.T) {
 	redistest.Do(t, primary.Kill)
 	eventually(t, "the replica is promoted", func() bool { return replica.info("role") == "master" })
 
-	awaitExtension(t, leases...)
+	rival := goRedisClient.connect(t, nil, endpoint{addrs: []string{replica.Addr()}, isCluster: true})
+	for _, h := range holders {
+		h.mustStillHold(t, rival)
+	}
 	for _, w := range waiters {
 		w.mustBeWaiting(t)
 	}
-	mustRelease(t, leases...)
+	for _, h := range holders {
+		h.mustRelease(t)
+	}
 	for _, w := range waiters {
 		mustRelease(t, w.mustAcquire(t))
 	}
@@ -260,7 +265,40 @@ func TestLeasesAreExtendedDuringSlotMigration(t *testing.T) {
 		leases = append(leases, lockEachKind(t, holder, tag+c.name)...)
 	}
 
+	// Extend and Renew name more keys than an automatic extension does.
+	var extenders []func() error
+	for _, c := range clusterClients {
+		p, name := c.connect(t, nil, cluster.endpoint()), tag+c.name+"/fixed/"
+		opts := redlatch.LockOptions{TTL: holderTTL}
+		for _, lock := range []redlatch.Locker{
+			p.Mutex(name + "mutex").With(opts),
+			p.RWMutex(name + "reader").With(opts).RLocker(),
+			p.Semaphore(name+"permits", 2).With(opts).LockerN(2),
+		} {
+			lease := mustLock(t, lock)
+			extenders = append(extenders, func() error { return lease.Extend(testContext(t), holderTTL) })
+		}
+
+		owned := p.OwnedLock(name + "owned")
+		if _, err := owned.Acquire(testContext(t), holderOwner, holderTTL, nil); err != nil {
+			t.Fatal(err)
+		}
+		extenders = append(extenders, func() error {
+			_, err := owned.Renew(testContext(t), holderOwner, holderTTL)
+			return err
+		})
+	}
+	mustExtend := func() {
+		t.Helper()
+		for _, extend := range extenders {
+			if err := extend(); err != nil {
+				t.Fatal(err)
+			}
+		}
+	}
+
 	m := cluster.beginMigration(t, tag, 0, 1)
+	mustExtend()
 	var waiters []*waiter
 	for _, c := range clusterClients {
 		mutex := c.connect(t, nil, cluster.endpoint()).Mutex(tag + c.name + "/free")
@@ -276,6 +314,7 @@ func TestLeasesAreExtendedDuringSlotMigration(t *testing.T) {
 		t.Fatalf("only %d keys were in the slot", moved)
 	}
 	awaitExtension(t, leases...)
+	mustExtend()
 
 	m.finish(t)
 	awaitExtension(t, leases...)

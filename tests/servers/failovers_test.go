@@ -137,7 +137,7 @@ func (l *uniqueLocker) countDoubleGrants(t *testing.T, rival *redlatch.Provider)
 		if err != nil && !errors.Is(err, redlatch.ErrNotAcquired) {
 			t.Error(err)
 		}
-		if err == nil && lease.Context().Err() == nil {
+		if err == nil { // even if the holder has noticed the loss by now
 			l.grantedTwice++
 		}
 		_ = lease.Release(t.Context()) // ErrLost if it was granted twice

@@ -105,7 +105,7 @@ func TestSemaphoreSharesPermitsWithDistributedLockRedis(t *testing.T) {
 	t.Parallel()
 	const limit = 3
 	s, ctx := startServer(t), testContext(t)
-	ours := newSemaphore(goRedisClient.connect(t, nil, s.endpoint()), "pool", limit)
+	ours := goRedisClient.connect(t, nil, s.endpoint()).Semaphore("pool", limit)
 	theirs := dotnetPermit(ctx, s.control, "pool", limit, time.Minute)
 
 	// With one lease on all permits but one, the last permit behaves like a mutex.

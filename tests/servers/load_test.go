@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/redlatch/redlatch"
-	"github.com/redlatch/redlatch/conformance/checker"
 	"github.com/redlatch/redlatch/observe"
+	"github.com/redlatch/redlatch/tests/checker"
 )
 
 // A load is one provider per client, all competing for the same mutex, reader-writer lock and semaphore.
@@ -67,10 +67,7 @@ func (l *load) addWorkers(t *testing.T, p *redlatch.Provider, clientName, prefix
 
 	const limit = 3
 	for permits := 1; permits < limit; permits++ {
-		lock, err := newSemaphore(p, prefix+"/semaphore", limit).LockerN(permits)
-		if err != nil {
-			t.Fatal(err)
-		}
+		lock := p.Semaphore(prefix+"/semaphore", limit).LockerN(permits)
 		add(lock, checker.Request{Kind: checker.Permit, Weight: permits, Limit: limit})
 	}
 }

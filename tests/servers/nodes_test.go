@@ -8,6 +8,7 @@ import (
 
 	"github.com/redlatch/redlatch"
 	"github.com/redlatch/redlatch/conformance/redistest"
+	"github.com/redlatch/redlatch/internal/keys"
 )
 
 func TestThreeNodesTolerateOneFailure(t *testing.T) {
@@ -34,8 +35,8 @@ func TestThreeNodesTolerateOneFailure(t *testing.T) {
 	// The node comes back empty. Once the leases have been restored on it, another node may fail.
 	redistest.Do(t, failing.RestartEmpty)
 	for _, c := range allClients {
-		for _, key := range []string{"%s/mutex", "{%s/writer}:rw", "{%s/reader}:rw"} {
-			key = fmt.Sprintf(key, c.name)
+		rwKey := func(name string) string { return keys.SiblingPrefix(c.name+name) + "rw" }
+		for _, key := range []string{c.name + "/mutex", rwKey("/writer"), rwKey("/reader")} {
 			eventually(t, key+" is restored", func() bool { return failing.hasKey(t, key) })
 		}
 	}

@@ -39,10 +39,7 @@ func TestUnacknowledgedWritesDoNotCount(t *testing.T) {
 		servers := startServers(t, 2, nil)
 		primary, replica := servers[0], servers[1]
 		p := c.connect(t, &redlatch.Options{MinReplicas: 1, Expiry: 4 * time.Second}, primary.endpoint())
-		longLived, err := p.Mutex("free").With(redlatch.LockOptions{TTL: time.Hour})
-		if err != nil {
-			t.Fatal(err)
-		}
+		longLived := p.Mutex("free").With(redlatch.LockOptions{TTL: time.Hour})
 
 		mustFailTemporarily(t, longLived, "NOREPLICAS")
 		eventually(t, "the grant is undone", func() bool { return !primary.hasKey(t, "free") })

@@ -6,7 +6,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/redlatch/redlatch"
 	"github.com/redlatch/redlatch/conformance/redistest"
 )
 
@@ -88,6 +87,29 @@ func (g *sentinelGroup) killPrimary(t testing.TB) *server {
 	return killed
 }
 
+// losePrimaryAndSentinel applies fault to the primary and the first Sentinel, as if they shared a machine, and
+// waits until a replica has been promoted.
+func (g *sentinelGroup) losePrimaryAndSentinel(t testing.TB, fault func(*server)) {
+	t.Helper()
+	fault(g.sentinels[0])
+	fault(g.primary)
+	g.sentinels = g.sentinels[1:]
+	g.awaitAutomaticFailover(t)
+}
+
+// withOnlyFirstSentinel runs connect while the other Sentinels refuse to name the primary. Clients choose one
+// Sentinel and stay with it, and this makes them choose the first.
+func (g *sentinelGroup) withOnlyFirstSentinel(t testing.TB, connect func()) {
+	t.Helper()
+	for _, s := range g.sentinels[1:] {
+		s.do(t, "ACL", "SETUSER", "default", "-sentinel|get-master-addr-by-name")
+	}
+	connect()
+	for _, s := range g.sentinels[1:] {
+		s.do(t, "ACL", "SETUSER", "default", "+@all")
+	}
+}
+
 func (g *sentinelGroup) awaitAutomaticFailover(t testing.TB) {
 	t.Helper()
 	g.setDownAfter(t, 2*time.Second)
@@ -113,30 +135,43 @@ func TestLeasesAndWaitersSurviveSentinelFailover(t *testing.T) {
 			g.requestFailover(t)
 			g.awaitReplicas(t)
 		},
+		"primary hangs with its Sentinel": func(t *testing.T, g *sentinelGroup) {
+			g.losePrimaryAndSentinel(t, func(s *server) { redistest.Do(t, s.Pause) })
+		},
+		"primary vanishes with its Sentinel": func(t *testing.T, g *sentinelGroup) {
+			g.losePrimaryAndSentinel(t, func(s *server) { s.vanish(t) })
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			g := startSentinelGroup(t, 2)
-			var leases []*redlatch.Lease
+			var holders []*holder
 			var waiters []*waiter
-			for _, c := range allClients {
-				leases = append(leases, lockEachKind(t, c.connect(t, frequentExtensions(), g.endpoint()), c.name)...)
-				mutex := c.connect(t, nil, g.endpoint()).Mutex(c.name + "/mutex")
-				waiters = append(waiters, startWaiter(t, mutex))
-				awaitWaiters(t, mutex, 1)
-			}
+			g.withOnlyFirstSentinel(t, func() {
+				for _, c := range exampleClients {
+					holders = append(holders, holdEveryKind(t, c.connect(t, frequentExtensions(), g.endpoint()), c.name))
+					mutex := c.connect(t, nil, g.endpoint()).Mutex(c.name + "/mutex")
+					waiters = append(waiters, startWaiter(t, mutex))
+					awaitWaiters(t, mutex, 1)
+				}
+			})
 			g.awaitReplicas(t)
 
 			failOver(t, g)
 
-			awaitExtension(t, leases...)
+			rival := goRedisClient.connect(t, nil, g.primary.endpoint())
+			for _, h := range holders {
+				h.mustStillHold(t, rival)
+			}
 			eventually(t, "every waiter has subscribed on the new primary", func() bool {
 				return len(g.primary.control.PubSubChannels(t.Context(), "redlatch:*").Val()) == len(waiters)
 			})
 			for _, w := range waiters {
 				w.mustBeWaiting(t)
 			}
-			mustRelease(t, leases...)
+			for _, h := range holders {
+				h.mustRelease(t)
+			}
 			for _, w := range waiters {
 				mustRelease(t, w.mustAcquire(t))
 			}

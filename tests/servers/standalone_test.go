@@ -17,7 +17,8 @@ import (
 
 	"github.com/redlatch/redlatch"
 	"github.com/redlatch/redlatch/conformance/redistest"
-	"github.com/redlatch/redlatch/internal/proxy"
+	"github.com/redlatch/redlatch/internal/keys"
+	"github.com/redlatch/redlatch/internal/testkit/proxy"
 	"github.com/redlatch/redlatch/internal/tuning"
 	"github.com/redlatch/redlatch/observe"
 )
@@ -188,33 +189,48 @@ func TestReadOnlyReplicaIsTemporaryFailure(t *testing.T) {
 }
 
 // A managed service fails over by pointing its address at the new primary. Existing connections stay with the
-// old one, which now rejects writes. go-redis then reconnects by itself; the other clients need a limit on
-// the lifetime of their connections.
+// old one, which now rejects writes. Redis 6 words that error differently.
 func TestLeasesSurviveAddressMovingToNewPrimary(t *testing.T) {
 	t.Parallel()
-	forEachClient(t, func(t *testing.T, c client) {
-		servers := startServers(t, 2, nil)
-		oldPrimary, newPrimary := servers[0], servers[1]
+	forEachImage(t, func(t *testing.T, config *redistest.Config) {
+		servers := startServers(t, 3, config)
+		oldPrimary, newPrimary, replica := servers[0], servers[1], servers[2]
+		newPrimary.follow(t, oldPrimary)
+		replica.follow(t, newPrimary) // acknowledges writes after the failover
 		address, err := proxy.Start(oldPrimary.Addr())
 		if err != nil {
 			t.Fatal(err)
 		}
 		t.Cleanup(address.Close)
 
-		e := endpointAt(address.Addr())
-		e.connLifetime = 3 * time.Second
-		p := c.connect(t, frequentExtensions(), e)
-		leases := lockEachKind(t, p, "held")
+		var holders []*holder
+		for _, c := range exampleClients {
+			for minReplicas := range 2 { // some adapters use other connections for WAIT
+				opts := frequentExtensions()
+				opts.MinReplicas = minReplicas
+				p := c.connect(t, opts, endpointAt(address.Addr()))
+				holders = append(holders, holdEveryKind(t, p, fmt.Sprint(c.name, "/MinReplicas=", minReplicas)))
+			}
+		}
+		newPrimary.awaitReplicationFrom(t, oldPrimary)
 
-		newPrimary.follow(t, oldPrimary)
 		newPrimary.do(t, "REPLICAOF", "NO", "ONE")
-		oldPrimary.follow(t, newPrimary)
-		mustFailTemporarily(t, p.Mutex("free"), "READONLY")
 		address.Redirect(newPrimary.Addr())
+		if address.Stats().Open < len(holders) {
+			t.Fatal("some clients have no connection to the old primary")
+		}
+		oldPrimary.follow(t, newPrimary)
 
-		awaitExtension(t, leases...)
-		mustRelease(t, mustLock(t, redlatch.WaitForReady(p.Mutex("free"))))
-		mustBeRefused(t, c.connect(t, nil, newPrimary.endpoint()).Mutex("held/mutex"))
+		rival := goRedisClient.connect(t, nil, newPrimary.endpoint())
+		for _, h := range holders {
+			h.mustStillHold(t, rival)
+		}
+
+		// A pool may still have a connection to the old primary, on which a release would report READONLY.
+		redistest.Do(t, oldPrimary.Kill)
+		for _, h := range holders {
+			h.mustRelease(t)
+		}
 	})
 }
 
@@ -305,14 +321,11 @@ func TestWaitersWithDifferentTTLsShareConnections(t *testing.T) {
 					name := fmt.Sprint(e.username, "/", i)
 					s.do(t, "SET", name, "another holder")
 					ttl := time.Minute * time.Duration(1+i%numTTLs)
-					mutex, err := p.Mutex(name).With(redlatch.LockOptions{TTL: ttl})
-					if err != nil {
-						t.Fatal(err)
-					}
+					mutex := p.Mutex(name).With(redlatch.LockOptions{TTL: ttl})
 					startWaiter(t, mutex)
 				}
 				eventually(t, "all waiters are queued and subscribed", func() bool {
-					queues := s.control.Keys(t.Context(), "{"+e.username+"/*}:queue").Val()
+					queues := s.control.Keys(t.Context(), e.username+"/*:redlatch:queue").Val()
 					_, subscriptions := countConnections(t, s, e.username)
 					return len(queues) == numWaiters && subscriptions > 0
 				})
@@ -346,10 +359,7 @@ func TestWaitersWithDifferentTTLsShareOneQueueEntry(t *testing.T) {
 				s.do(t, "SET", e.username, "another holder")
 				for i := range numWaiters {
 					ttl := time.Minute * time.Duration(1+i%numTTLs)
-					mutex, err := p.Mutex(e.username).With(redlatch.LockOptions{TTL: ttl})
-					if err != nil {
-						t.Fatal(err)
-					}
+					mutex := p.Mutex(e.username).With(redlatch.LockOptions{TTL: ttl})
 					startWaiter(t, mutex)
 				}
 				eventually(t, "all callers are waiting and subscribed", func() bool {
@@ -358,7 +368,7 @@ func TestWaitersWithDifferentTTLsShareOneQueueEntry(t *testing.T) {
 				})
 
 				connections, _ := countConnections(t, s, e.username)
-				entries := s.control.ZCard(t.Context(), "{"+e.username+"}:queue").Val()
+				entries := s.control.ZCard(t.Context(), keys.SiblingPrefix(e.username)+"queue").Val()
 				t.Logf("%d connections and %d queue entries", connections, entries)
 				if entries != 1 {
 					t.Error("want one queue entry, so that only one call is in flight at a time")

@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/redlatch/redlatch"
-	"github.com/redlatch/redlatch/conformance/checker"
 	"github.com/redlatch/redlatch/core"
+	"github.com/redlatch/redlatch/tests/checker"
 	"github.com/redlatch/redlatch/tests/sim"
 	"github.com/redlatch/redlatch/tests/workload"
 )

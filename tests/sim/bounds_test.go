@@ -3,8 +3,8 @@ package sim_test
 import (
 	"time"
 
-	"github.com/redlatch/redlatch/conformance/checker"
 	"github.com/redlatch/redlatch/internal/tuning"
+	"github.com/redlatch/redlatch/tests/checker"
 	"github.com/redlatch/redlatch/tests/workload"
 )
 

@@ -7,6 +7,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/redlatch/redlatch/tests/interpreter"
 )
 
 // Config describes a cluster.
@@ -20,6 +22,9 @@ type Config struct {
 	// ClockSkew is how far the wall clock of each node and client may be off at the start, in either direction.
 	// By default they all agree.
 	ClockSkew time.Duration
+
+	// Lua, if not nil, runs the nodes' scripts in place of the embedded Lua 5.1. The nodes then cache no scripts.
+	Lua *interpreter.Interpreter
 
 	// Log, if not nil, receives a line for each script and each fault.
 	Log io.Writer

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/redlatch/redlatch/redlatchtest/server"
+	"github.com/redlatch/redlatch/redlatchtest/simserver"
 )
 
 // Keep says which data survives a crash.
@@ -152,7 +152,7 @@ func (n *Node) snapshotLocked() (s snapshot) {
 }
 
 // restore copies the data to an empty server, whose clock shows now.
-func (s snapshot) restore(db *server.Server, now time.Time) {
+func (s snapshot) restore(db *simserver.Server, now time.Time) {
 	for _, e := range s.entries {
 		if !e.expiresAt.IsZero() && !e.expiresAt.After(now) {
 			continue

@@ -10,11 +10,11 @@ import (
 	"time"
 
 	"github.com/redlatch/redlatch/core"
-	"github.com/redlatch/redlatch/redlatchtest/server"
+	"github.com/redlatch/redlatch/redlatchtest/simserver"
 )
 
 // A ReplyError is an error reply, with the text that the server sent.
-type ReplyError = server.Error
+type ReplyError = simserver.Error
 
 // A Node is a Redis server with its own clock. Its methods are safe for concurrent use.
 type Node struct {
@@ -25,13 +25,14 @@ type Node struct {
 	running gate
 
 	mu            sync.Mutex
-	server        *server.Server
+	server        *simserver.Server
 	down          bool
 	incarnation   connection // changes with each crash, which breaks all connections
 	loadingUntil  time.Time
 	rejecting     map[Fault]bool // the value is true once a call has been rejected
 	script        scriptState    // of the script that is running
 	scriptErrors  []error
+	longestScript int // see TakeLongestScript
 	subscriptions []*subscription
 
 	replicationLag time.Duration
@@ -48,7 +49,7 @@ func newNode(cluster *Cluster, index int) *Node {
 }
 
 func (n *Node) startEmptyLocked() {
-	n.server = server.New(n.Clock.Now)
+	n.server = simserver.New(n.Clock.Now)
 	n.server.Publish, n.server.Refuse = n.publishLocked, n.interceptLocked
 }
 
@@ -82,11 +83,27 @@ func (n *Node) runScript(conn connection, call core.Call) (reply any, err error)
 
 	n.cluster.stats.Scripts.Add(1)
 	head := []string{call.Command, call.Script, strconv.Itoa(len(call.Keys))}
-	reply = n.server.Do(slices.Concat(head, call.Keys, call.Args)...)
+	reply = n.doLocked(slices.Concat(head, call.Keys, call.Args)...)
 	if err, failed := reply.(ReplyError); failed && !n.script.rejected && runtimeError.MatchString(string(err)) {
 		n.scriptErrors = append(n.scriptErrors, err)
 	}
 	return reply, nil
+}
+
+// doLocked runs a command, and returns its reply.
+func (n *Node) doLocked(command ...string) any {
+	lua := n.cluster.config.Lua
+	if lua == nil || command[0] != "EVAL" {
+		return n.server.Do(command...)
+	}
+
+	source, keysAndArgs := command[1], command[3:]
+	numKeys, _ := strconv.Atoi(command[2])
+	reply := lua.Eval(source, keysAndArgs[:numKeys], keysAndArgs[numKeys:], n.server.Do)
+	if err, failed := reply.(error); failed {
+		return ReplyError(err.Error())
+	}
+	return reply
 }
 
 // runtimeError matches the errors of Lua and of commands, as opposed to those that a script returns on purpose.
@@ -98,6 +115,14 @@ func (n *Node) ScriptErrors() []error {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return slices.Clone(n.scriptErrors)
+}
+
+// TakeLongestScript returns the most commands that one script has run since the previous call.
+func (n *Node) TakeLongestScript() (commands int) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	commands, n.longestScript = n.longestScript, 0
+	return commands
 }
 
 var (
@@ -127,7 +152,7 @@ func scriptName(call core.Call) string {
 func (n *Node) Command(args ...string) (any, error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	switch reply := n.server.Do(args...).(type) {
+	switch reply := n.doLocked(args...).(type) {
 	case error:
 		return nil, reply
 	case int64:

@@ -90,6 +90,9 @@ func newPlan(seed uint64) *plan {
 	if r.chance(0.5) {
 		p.chooseLastingConditions(r)
 	}
+	if r.chance(0.1) {
+		p.useHotSemaphore()
+	}
 	return p
 }
 
@@ -115,6 +118,14 @@ func (p *plan) chooseLoad(r chooser) {
 		p.faultDuration = 6 * time.Hour
 		p.faultInterval = max(p.faultInterval, time.Minute)
 	}
+}
+
+// useHotSemaphore replaces the load with brief and frequent requests for different numbers of permits. With the usual
+// holds and pauses, a process hardly ever asks for permits again within tuning.MaxCohortDuration.
+func (p *plan) useHotSemaphore() {
+	p.workload.Workers = max(p.workload.Workers, 3)
+	p.faultyPhase = workload.Phase{HotSemaphore: true, MaxHold: 10 * ms, MaxPause: 10 * ms}
+	p.faultDuration, p.faultInterval = 3*second, second
 }
 
 func (p *plan) chooseNetworkFaults(r chooser) {

@@ -40,6 +40,7 @@ var (
 // scriptState is what a node knows about the script that it is running.
 type scriptState struct {
 	running    bool
+	commands   int // how many it has run
 	wrote      bool
 	rejected   bool // a fault has made one of its commands fail
 	redirected bool // it runs on the server to which the slot is being migrated
@@ -111,6 +112,9 @@ func (n *Node) interceptLocked(command []string) string {
 	if !n.script.running {
 		return ""
 	}
+
+	n.script.commands++
+	n.longestScript = max(n.longestScript, n.script.commands)
 
 	name := strings.ToUpper(command[0])
 	mustBeLocal := n.isInLocked(SlotMigrating) && !n.script.redirected && !slices.Contains(keylessCommands, name)

@@ -8,7 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/redlatch/redlatch/conformance/checker"
+	"github.com/redlatch/redlatch/tests/checker"
 	"github.com/redlatch/redlatch/tests/sim"
 	"github.com/redlatch/redlatch/tests/workload"
 )
@@ -123,6 +123,7 @@ func (r *run) startProcess(position int) {
 		config.Nodes = slices.Concat(config.Nodes[first:], config.Nodes[:first])
 	}
 	config.NoSemaphores = r.rotatedNodes || (r.isCutOff(position) && r.unreachableNode == 0)
+	config.WantsMostPermits = position == 0
 	if r.mixedExpiries && position%2 == 1 {
 		config.Expiry = r.workload.Options.Expiry / 2
 	}

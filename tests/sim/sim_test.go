@@ -79,6 +79,23 @@ func TestSimulation(t *testing.T) {
 	}
 }
 
+// Only some of TestSimulation's seeds have this load, and a short run may have none.
+func TestSimulationOfAHotSemaphore(t *testing.T) {
+	useOneProcessor(t)
+	p := newPlan(*firstSeed)
+	p.useHotSemaphore()
+	p.cluster.MaxLatency, p.rotatedNodes, p.unreachableNode, p.slowNode = ms, false, noNode, noNode
+	p.networkFaults, p.machineFaults = sim.Faults{}, nil
+
+	res := simulate(t, p)
+	if len(res.violations) > 0 {
+		t.Errorf("%d violations, such as: %v", len(res.violations), res.violations[0])
+	}
+	if grants := res.outcomes[workload.CountSeveralPermits]; grants < 50 {
+		t.Errorf("several permits were granted only %d times", grants)
+	}
+}
+
 func isFinished(completed uint64, total *result) bool {
 	switch {
 	case *hours > 0:

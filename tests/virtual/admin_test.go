@@ -398,7 +398,7 @@ func TestRevokeNowFreesTheLockAtOnce(t *testing.T) {
 		second := next.granted(fewRoundTrips)
 		wantEqual(w, "the token has risen", second.Token() > lease.Token(), true)
 
-		wantBetween(w, "the time until the holder notices", w.awaitEnd(lease), time.Second, cadence)
+		wantBetween(w, "the time until the holder notices", w.awaitEnd(lease), time.Second/2, time.Second)
 		w.wantEnded(lease, redlatch.ErrLost)
 		w.release(second)
 	})

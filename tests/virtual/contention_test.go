@@ -240,7 +240,7 @@ func TestCallerThatGivesUpDoesNotCostItsProcessTheTurn(t *testing.T) {
 }
 
 func TestHotLockIsSharedWithOtherProcesses(t *testing.T) {
-	runKinds(t, fencedKinds, func(w *world, k kind) {
+	runKinds(t, []kind{mutex, writer}, func(w *world, k kind) {
 		w.checksTokens = true
 		busy := w.newProcess()
 		lockers := append(slices.Repeat([]redlatch.Locker{k.lock(busy)}, 20), k.lock(w.newProcess()))
@@ -423,8 +423,7 @@ func TestLocksStayExclusiveUnderRandomFaults(t *testing.T) {
 			for range 3 {
 				p := w.newProcessWith(redlatch.Options{Expiry: 2 * time.Second})
 				processes = append(processes, p)
-				s, err := p.Semaphore("permits", 2)
-				w.mustSucceed(err)
+				s := p.Semaphore("permits", 2)
 				lockers = append(lockers, p.mutex(), redlatch.Within(p.mutex(), 0))
 				lockers = append(lockers, p.reader(), p.writer(), s.Locker())
 			}

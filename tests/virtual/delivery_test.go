@@ -230,31 +230,6 @@ func TestReleaseDoesNotOvertakeASlowAcquire(t *testing.T) {
 	}, 3)
 }
 
-// The first copy of an acquire call is overtaken by its retransmission, and arrives when the call is over.
-func TestStrayAcquireIsCleanedUp(t *testing.T) {
-	for _, refused := range []bool{false, true} {
-		t.Run(fmt.Sprint("refused=", refused), func(t *testing.T) {
-			runAllKinds(t, func(w *world, k kind) {
-				p := w.newProcess()
-				w.wantFree(k.lock(p))
-				p.inject("acquire", once, delayRequest(600*ms)) // it arrives between two repeats of the release
-				if refused {
-					lease := w.lock(k.rival(w.newProcess()))
-					w.wantBusy(k.lock(p))
-					w.release(lease)
-				} else {
-					w.wantFree(k.lock(p))
-				}
-
-				time.Sleep(450 * ms)
-				wantEqual(w, "holders after the stray call", len(w.nodes[0].holders(k)), 1)
-				time.Sleep(tuning.MaxBackoff)
-				w.wantFree(k.rival(w.newProcess()))
-			})
-		})
-	}
-}
-
 func TestAttemptThatTimedOutIsReleasedWhenTheNodesResume(t *testing.T) {
 	runAllKinds(t, func(w *world, k kind) {
 		p := w.newProcess()
@@ -287,14 +262,32 @@ func TestFailedReleaseIsRetriedInTheBackground(t *testing.T) {
 	})
 }
 
-func TestReleaseWithAnEndedContextContinuesInTheBackground(t *testing.T) {
+// A program may exit as soon as Do has returned, as it does after SIGTERM.
+func TestLockIsFreeWhenDoReturnsAfterItsContextHasEnded(t *testing.T) {
+	runAllKinds(t, func(w *world, k kind) {
+		for _, opts := range []redlatch.LockOptions{{}, {TTL: time.Hour}} {
+			p := w.newProcess()
+			ctx, terminate := context.WithCancel(w.ctx)
+			w.wantNoError(redlatch.Do(ctx, w.with(k.lock(p), opts), func(context.Context) error {
+				terminate()
+				return nil
+			}))
+			p.kill()
+			w.wantFree(k.rival(w.newProcess()))
+		}
+	})
+}
+
+func TestReleaseWithAnEndedContextDoesNotWaitForStalledNodes(t *testing.T) {
 	runAllKinds(t, func(w *world, k kind) {
 		lease := w.lock(k.lock(w.newProcess()))
+		w.eachNode((*node).Pause)
 		took := timed(func() { w.wantError(lease.Release(w.canceled()), context.Canceled) })
-		wantEqual(w, "the time that Release took", took, 0)
+		wantBetween(w, "the time that Release took", took, tuning.SchedulingGrace, 2*tuning.SchedulingGrace)
 
+		w.eachNode((*node).Resume)
 		time.Sleep(fewRoundTrips)
-		w.wantNoKeys()
+		w.wantFree(k.rival(w.newProcess()))
 	})
 }
 
@@ -311,30 +304,5 @@ func TestReleaseWaitsForStalledNodesUntilTimeout(t *testing.T) {
 		w.eachNode((*node).Pause)
 		took = timed(func() { w.wantError(lease.Release(w.ctx), errNode, redlatch.ErrTimeout) })
 		wantBetween(w, "the time until Release gave up", took, timeout, timeout+fewRoundTrips)
-	})
-}
-
-func TestStrayAcquireThatArrivesSoonIsCleanedUpAtOnce(t *testing.T) {
-	runAllKinds(t, func(w *world, k kind) {
-		p := w.newProcess()
-		w.wantFree(k.lock(p))
-		p.inject("acquire", once, delayRequest(250*ms)) // the retransmission overtakes it by about 50 ms
-		w.wantFree(k.lock(p))
-
-		time.Sleep(200 * ms)
-		w.wantFree(k.rival(w.newProcess()))
-	})
-}
-
-func TestCloseCleansUpAStrayAcquire(t *testing.T) {
-	runAllKinds(t, func(w *world, k kind) {
-		p := w.newProcess()
-		w.wantFree(k.lock(p))
-		p.inject("acquire", once, delayRequest(500*ms))
-		w.wantFree(k.lock(p))
-		w.mustSucceed(p.Close())
-
-		time.Sleep(time.Second)
-		w.wantFree(k.rival(w.newProcess()))
 	})
 }

@@ -16,5 +16,7 @@
 //
 //	go test ./virtual -seed 7
 //
+// The flag -lua runs the scripts in another interpreter, such as lua5.4 or luajit.
+//
 // The harness is in world_test.go, network_test.go and locks_test.go.
 package virtual

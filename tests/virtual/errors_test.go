@@ -12,7 +12,6 @@ import (
 	"github.com/redlatch/redlatch/admin"
 	"github.com/redlatch/redlatch/core"
 	"github.com/redlatch/redlatch/internal/tuning"
-	"github.com/redlatch/redlatch/owned"
 	"github.com/redlatch/redlatch/tests/sim"
 )
 
@@ -158,7 +157,8 @@ func TestPermissionErrorNamesTheCommandAndTheKeys(t *testing.T) {
 					"script: %040d, on @user_script:%d.",
 				0, 1+strings.Count(head, "\n"))))(b)
 		})
-		w.wantMessage(w.tryLockError(p.mutex()), "HMGET", `"m" "{m}:state" "{m}:queue" "{m}:waiters"`)
+		w.wantMessage(w.tryLockError(p.mutex()), "HMGET",
+			`"m" "m{m}:redlatch:state" "m{m}:redlatch:queue" "m{m}:redlatch:waiters" "m{m}:redlatch:tombstones"`)
 	})
 }
 
@@ -181,7 +181,7 @@ func TestMalformedReplyIsNeverAGrant(t *testing.T) {
 
 			_, err := admin.Inspect(w.ctx, p.mutex())
 			w.wantError(err, errNode, redlatch.ErrInvalid)
-			_, err = owned.New(p.Client(), "m").Get(w.ctx)
+			_, err = p.OwnedLock("m").Get(w.ctx)
 			w.wantError(err, errNode, redlatch.ErrInvalid)
 		})
 	}

@@ -256,17 +256,15 @@ func FuzzNames(f *testing.F) {
 	for _, seed := range [][3]string{
 		{"orders", "Orders", ""}, {"", "a", "app:"}, {"a}b", "a{b}", ""}, {"{}", "}{", "{x}:"}, {"a\x00b", "a", ""},
 		{"\r\n", "\n", ""}, {"*", "?", "["}, {"%s", "%d", "a b "}, {"🔒", "🔑", ""}, {"\xff", "\xfe", "\xfd"},
-		{"a", "{a}", ""}, {strings.Repeat("long", 250), "long", ""},
+		{"a", "{a}", ""}, {"a", "a{a}", ""}, {strings.Repeat("long", 250), "long", ""},
 	} {
 		f.Add(seed[0], seed[1], seed[2])
 	}
 
 	f.Fuzz(func(t *testing.T, name, other, prefix string) {
 		key, otherKey := prefix+name, prefix+other
-		isSibling := strings.HasPrefix(key, keys.SiblingPrefix(otherKey)) ||
-			strings.HasPrefix(otherKey, keys.SiblingPrefix(key))
-		if name == other || isSibling {
-			t.Skip("the names may share a key")
+		if name == other || keys.IsReserved(key) || keys.IsReserved(otherKey) {
+			t.Skip("the names are equal or invalid")
 		}
 
 		run(t, 1, func(w *world) {
@@ -291,9 +289,7 @@ func FuzzNames(f *testing.F) {
 }
 
 func (p *process) locksNamed(name string) []redlatch.Locker {
-	s, err := p.Semaphore(name, 1)
-	p.w.mustSucceed(err)
-	return []redlatch.Locker{p.Mutex(name), p.RWMutex(name), s.Locker()}
+	return []redlatch.Locker{p.Mutex(name), p.RWMutex(name), p.Semaphore(name, 1).Locker()}
 }
 
 // Such a name needs a hash tag that maps to its slot. Searching for one each time would take over a minute here.

@@ -158,7 +158,7 @@ func TestLeaseEndsAfterASuspension(t *testing.T) {
 			ctx, lost := lease.Context(), lease.Lost()
 			time.Sleep(2500 * ms)
 			p.machine.Step(time.Hour)
-			time.Sleep(tuning.ClockCheckInterval)
+			time.Sleep(tuning.CheckInterval)
 			synctest.Wait()
 			w.wantError(context.Cause(ctx), redlatch.ErrLost)
 			wantEqual(w, "Lost is closed", isClosed(lost), true)
@@ -260,7 +260,7 @@ func TestWaiterGetsACrashedHoldersLockWhenItExpires(t *testing.T) {
 
 func TestLeaseCostsOneCallPerNodeAndCadence(t *testing.T) {
 	runAllKinds(t, func(w *world, k kind) {
-		p := w.newProcessWith(redlatch.Options{ExtensionCadence: 4 * time.Second})
+		p := w.newProcessWith(redlatch.Options{ExtensionCadence: 4 * time.Second, DisableLossChecks: true})
 		lease := w.lock(k.lock(p))
 		before := p.calls(anyScript)
 
@@ -276,7 +276,7 @@ func TestLeaseCostsOneCallPerNodeAndCadence(t *testing.T) {
 // Another client may have held the lock meanwhile, so an extension must not restore it.
 func TestLeaseIsLostAtTheFirstExtensionThatFindsItMissing(t *testing.T) {
 	runAllKinds(t, func(w *world, k kind) {
-		lease := w.lock(k.lock(w.newProcess()))
+		lease := w.lock(k.lock(w.newProcessWith(withoutChecks)))
 		for _, n := range w.nodes[len(w.nodes)/2:] {
 			n.do("DEL", k.holdersKey)
 		}

@@ -626,3 +626,99 @@ func TestWaiterThatCannotUseItsGrantLetsOthersThrough(t *testing.T) {
 		})
 	}
 }
+
+// waitMany starts n calls of Lock at once.
+func (w *world) waitMany(n int, lock func(i int) redlatch.Locker) []*waiter {
+	waiters := make([]*waiter, n)
+	concurrently(n, func(i int) { waiters[i] = w.wait(lock(i)) })
+	return waiters
+}
+
+func TestIdleWaitersMakeFewCalls(t *testing.T) {
+	const limit, seconds = 100, 12
+	allPermits := func(p *process) redlatch.Locker { return p.permits(limit, limit) }
+	for name, tt := range map[string]struct {
+		kind   kind
+		held   func(*process) redlatch.Locker
+		wanted func(p *process, i int) redlatch.Locker
+	}{
+		"readers": {reader, writer.lock, func(p *process, _ int) redlatch.Locker { return p.reader() }},
+		"permits": {permit, allPermits, func(p *process, _ int) redlatch.Locker { return p.permits(1, limit) }},
+		"weights": {permit, allPermits, func(p *process, i int) redlatch.Locker { return p.permits(1+i, limit) }},
+	} {
+		runNamed(t, name, 1, func(w *world) {
+			w.lock(tt.held(w.newProcess()))
+			p := w.newProcess()
+			w.waitMany(100, func(i int) redlatch.Locker { return tt.wanted(p, i) })
+			time.Sleep(time.Second)
+
+			before := p.calls(anyScript)
+			time.Sleep(seconds * time.Second)
+			wantBetween(w, "calls a second", (p.calls(anyScript)-before)/seconds, 1, 29)
+			wantEqual(w, "queue entries", len(w.nodes[0].queue(tt.kind)), tuning.MaxWaitersPerLock)
+		})
+	}
+}
+
+func TestExpiryWakesOnlyTheFirstWaiter(t *testing.T) {
+	runKinds(t, allKinds, func(w *world, k kind) {
+		w.lock(w.withTTL(k.lock(w.newProcess()), time.Second))
+		first := w.wait(k.rival(w.newProcessWith(rarelyPolls)))
+		p := w.newProcessWith(rarelyPolls)
+		w.waitMany(10, func(int) redlatch.Locker { return k.rival(p) })
+
+		before := p.calls("acquire")
+		first.granted(time.Second)
+		time.Sleep(fewRoundTrips)
+		wantEqual(w, "calls by the other waiters", p.calls("acquire")-before, 0)
+	}, 1)
+}
+
+func TestPermitsThatExpireInTurnAreHandedOverPromptly(t *testing.T) {
+	run(t, 1, func(w *world) {
+		const limit, interval = 3, 100 * ms
+		expiresAt := time.Now().Add(500 * ms)
+		for i := range limit {
+			ttl := time.Until(expiresAt) + time.Duration(i)*interval
+			w.lock(w.withTTL(w.newProcess().permits(1, limit), ttl.Truncate(ms)))
+		}
+
+		queue := w.waitInNewProcesses(limit, func(p *process) redlatch.Locker { return p.permits(1, limit) }, rarelyPolls)
+		for _, wt := range queue {
+			wt.granted(time.Until(expiresAt) + fewRoundTrips)
+			expiresAt = expiresAt.Add(interval)
+		}
+	})
+}
+
+func TestNextWaiterWatchesTheExpiryWhenTheFirstLeaves(t *testing.T) {
+	runAllKinds(t, func(w *world, k kind) {
+		expiresAt := time.Now().Add(500 * ms)
+		w.lock(w.withTTL(k.lock(w.newProcess()), 500*ms))
+		queue := w.waitInNewProcesses(2, k.rival, rarelyPolls)
+
+		queue[0].cancel()
+		w.release(queue[1].granted(time.Until(expiresAt) + 2*fewRoundTrips))
+	})
+}
+
+func TestIdleReadersKeepTheirTurn(t *testing.T) {
+	for name, adapt := range adapters {
+		t.Run(name, func(t *testing.T) {
+			runOn1And3(t, func(w *world) {
+				lease, p := w.lock(w.newProcess().writer()), w.newProcessOn(adapt, redlatch.Options{})
+				readers := w.waitMany(20, func(int) redlatch.Locker { return p.reader() })
+				behind := w.wait(w.newProcess().writer())
+				time.Sleep(2*timeout + 500*ms) // longer than a queue entry lasts unless it is refreshed
+
+				w.release(lease)
+				time.Sleep(3 * tuning.UnsubscribedPollInterval)
+				for _, r := range readers {
+					w.wantWaiting(behind)
+					w.release(r.granted(noDelay))
+				}
+				w.release(behind.granted(fewRoundTrips))
+			})
+		})
+	}
+}

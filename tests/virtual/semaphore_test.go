@@ -1,6 +1,7 @@
 package virtual_test
 
 import (
+	"context"
 	"fmt"
 	"testing"
 	"time"
@@ -139,6 +140,21 @@ func TestLargeRequestIsNotOvertakenBySmallOnes(t *testing.T) {
 	})
 }
 
+// The large request may give up at any time, so this is not reported as a deadlock.
+func TestNestedAcquireWaitsBehindALargeRequest(t *testing.T) {
+	run(t, 1, func(w *world) {
+		p := w.newProcess()
+		outer := w.lock(p.permits(1, 3))
+		large := w.wait(w.newProcess().permits(3, 3))
+		nested := w.waitFor(func(context.Context) (*redlatch.Lease, error) { return p.semaphore(3).Acquire(outer.Context()) })
+		time.Sleep(timeout)
+		w.wantWaiting(large, nested)
+
+		large.cancel()
+		w.release(nested.granted(fewRoundTrips), outer)
+	})
+}
+
 func TestSeveralPermitsSurviveARepeatedAcquireAndAMinimumHoldTime(t *testing.T) {
 	run(t, 1, func(w *world) {
 		p := w.newProcess()
@@ -263,5 +279,43 @@ func TestGrantThatArrivesAfterASuspensionDoesNotKeepItsSlot(t *testing.T) {
 		lease := call.granted(time.Second)
 		wantEqual(w, "the slots", fmt.Sprint(successor.Slot(), lease.Slot()), "0 1")
 		w.release(successor, lease)
+	})
+}
+
+// Only one of the large requests fits at a time, but another client's permit fits beside it.
+func TestTokensOfPermitsRise(t *testing.T) {
+	for name, tt := range map[string]struct{ weight, limit, otherLimit int }{
+		"most permits":                 {2, 3, 3},
+		"all permits of a lower limit": {1, 1, 2},
+	} {
+		runNamed(t, name, 1, func(w *world) {
+			p, other := w.newProcess(), w.newProcess().permits(1, tt.otherLimit)
+			large := p.permits(tt.weight, tt.limit)
+			lease := w.lock(large)
+			first := w.wait(large)
+			between := w.wait(other)
+			second := w.wait(large)
+
+			w.release(lease)
+			lease = first.granted(fewRoundTrips)
+			earlier := between.granted(fewRoundTrips)
+			w.release(earlier, lease)
+			wantEqual(w, "the token has risen", second.granted(fewRoundTrips).Token() > earlier.Token(), true)
+		})
+	}
+}
+
+func TestCallersWithDifferentWeightsAreServedInOrder(t *testing.T) {
+	run(t, 1, func(w *world) {
+		lease, p := w.lock(w.newProcess().permits(10, 10)), w.newProcessWith(rarelyPolls)
+		var queue []*waiter
+		for _, weight := range []int{6, 7, 6, 8, 6, 10, 7, 1, 10, 6} {
+			queue = append(queue, w.wait(p.permits(weight, 10)))
+		}
+
+		w.release(lease)
+		w.wantServedInOrder(queue[:6], fewRoundTrips)
+		w.release(queue[6].granted(fewRoundTrips), queue[7].granted(fewRoundTrips))
+		w.wantServedInOrder(queue[8:], fewRoundTrips)
 	})
 }

@@ -196,7 +196,7 @@ func TestDeadConnectionsFailNoCall(t *testing.T) {
 		limit time.Duration
 	}{
 		"one silent":     {1, dropRequest, tuning.MinRetransmissionTimeout + 2*fewRoundTrips},
-		"several silent": {10, dropRequest, 10*tuning.MinRetransmissionTimeout + 2*fewRoundTrips},
+		"several silent": {tuning.MaxResendsInFlight, dropRequest, time.Second},
 		"all closed":     {tuning.MaxBrokenConnections - 1, failWith(errBroken), 6 * fewRoundTrips},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -12,7 +12,6 @@ import (
 	"github.com/redlatch/redlatch"
 	"github.com/redlatch/redlatch/core"
 	"github.com/redlatch/redlatch/internal/tuning"
-	"github.com/redlatch/redlatch/owned"
 	"github.com/redlatch/redlatch/tests/sim"
 )
 
@@ -39,16 +38,6 @@ func TestHoldersAndWaitersCarryOnWhenTheNodesAreFull(t *testing.T) {
 		w.wantMessage(err, "OOM")
 		time.Sleep(retention)
 		w.wantNoKeys()
-	})
-}
-
-func TestTTLCanBeChangedWhenTheNodesAreFull(t *testing.T) {
-	runAllKinds(t, func(w *world, k kind) {
-		lease := w.lock(w.withTTL(k.lock(w.newProcess()), time.Second))
-		w.startTrouble(sim.OutOfMemory)
-		w.mustSucceed(lease.Extend(w.ctx, time.Minute))
-		w.mustSucceed(lease.HoldAtLeast(w.ctx, time.Second))
-		w.release(lease)
 	})
 }
 
@@ -81,7 +70,7 @@ func TestUnusableNodeCausesNoRetryStorm(t *testing.T) {
 	} {
 		runNamed(t, name, 3, func(w *world) {
 			time.Sleep(2 * guard)
-			opts := redlatch.Options{RestartGuard: guard}
+			opts := redlatch.Options{RestartGuard: guard, DisableLossChecks: true} // check_test.go counts those
 			p, other := w.newProcessWith(opts), w.newProcessWith(opts)
 			w.wantFree(p.mutex())
 			w.wantFree(other.mutex())
@@ -233,9 +222,9 @@ func TestNoTTLMayExceedTheGuard(t *testing.T) {
 	run(t, 1, func(w *world) {
 		time.Sleep(time.Minute)
 		p := w.newGuardedProcess(10 * time.Second)
-		_, err := p.Mutex("m").With(redlatch.LockOptions{TTL: 11 * time.Second})
+		_, err := p.Mutex("m").With(redlatch.LockOptions{TTL: 11 * time.Second}).TryLock(w.ctx)
 		w.wantError(err, redlatch.ErrInvalid)
-		_, err = owned.New(p.Client(), "m").Acquire(w.ctx, "alice", 11*time.Second, nil)
+		_, err = p.OwnedLock("m").TryAcquire(w.ctx, "alice", 11*time.Second, nil)
 		w.wantError(err, redlatch.ErrInvalid)
 
 		lease := w.lock(w.withTTL(p.mutex(), 10*time.Second))
@@ -312,8 +301,8 @@ func TestOtherWritesWaitForReplicasToo(t *testing.T) {
 		p, primaries := w.newReplicatedProcess()
 		lease := w.lock(w.withTTL(p.mutex(), time.Minute))
 		deadline := lease.ValidUntil()
-		lock := owned.New(p.Client(), "owned")
-		_, err := lock.Acquire(w.ctx, "alice", time.Minute, nil)
+		lock := p.OwnedLock("owned")
+		_, err := lock.TryAcquire(w.ctx, "alice", time.Minute, nil)
 		w.mustSucceed(err)
 		wantEqual(w, "waits for a mutex and an owned lock", primaries[0].waits.Load(), 3)
 

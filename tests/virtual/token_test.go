@@ -304,3 +304,19 @@ func TestTokensRiseAfterAClockThatWasDaysAheadIsCorrected(t *testing.T) {
 		w.nextToken(w.newProcess().mutex(), last)
 	})
 }
+
+// Above 2^53, Lua 5.1 would issue the same token again, and above 2^63 a negative one.
+func TestStoredTokenThatIsOutOfRangeIsAnError(t *testing.T) {
+	runKinds(t, fencedKinds, func(w *world, k kind) {
+		p := w.newProcess()
+		for _, token := range []string{"9007199254740991", "9223372036854775807", "1e30", "-1", "nan", "text"} {
+			w.doAll("HSET", k.stateKey(), "token", token)
+			w.doAll("PEXPIRE", k.stateKey(), "60000")
+
+			err := w.wait(redlatch.WaitForReady(k.lock(p))).result(noDelay)
+			w.wantError(err, errNode)
+			w.wantMessage(err, "BADTOKEN", token, k.stateKey())
+			wantEqual(w, "the attempt has left a holder", w.nodes[0].exists(k.holdersKey), false)
+		}
+	}, 1)
+}

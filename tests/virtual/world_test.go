@@ -71,7 +71,7 @@ func run(t *testing.T, nodes int, test func(w *world)) {
 	synctest.Test(t, func(t *testing.T) {
 		w := &world{T: t, longestTTL: 2 * time.Minute, scripts: map[string]script{}}
 		w.leaseLog = leaseLog{holders: map[string][]holder{}, lastToken: map[string]int64{}}
-		w.cluster = sim.New(sim.Config{Seed: *seed, Nodes: nodes}, &sim.Stats{})
+		w.cluster = sim.New(sim.Config{Seed: *seed, Nodes: nodes, Lua: lua}, &sim.Stats{})
 		defer w.cluster.SeedLibrary()()
 		for _, n := range w.cluster.Nodes {
 			w.nodes = append(w.nodes, &node{n, w})
@@ -121,6 +121,7 @@ func (w *world) finish() {
 		w.Errorf("%d calls were sent long after Close", late)
 	}
 	for _, p := range w.processes {
+		p.checkNothingIsRemembered()
 		for _, c := range p.conns {
 			c.checkCallsAreUnmodified()
 		}
@@ -162,7 +163,7 @@ func (n *node) ttl(key string) time.Duration {
 
 // lockKeys returns the node's keys, except for the marks that tell nodes apart.
 func (n *node) lockKeys() []string {
-	return slices.DeleteFunc(n.Keys(), func(key string) bool { return strings.Contains(key, "redlatch:mark:") })
+	return slices.DeleteFunc(n.Keys(), func(key string) bool { return strings.Contains(key, "mark:redlatch:") })
 }
 
 func (n *node) restartEmpty() {

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/redlatch/redlatch"
-	"github.com/redlatch/redlatch/conformance/checker"
+	"github.com/redlatch/redlatch/tests/checker"
 )
 
 // An acquisition maintains the Record of one attempt to acquire one lock.

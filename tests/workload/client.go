@@ -23,6 +23,9 @@ type ClientConfig struct {
 	Expiry time.Duration
 	// NoSemaphores is for clients that do not agree on the first node, or cannot reach it.
 	NoSemaphores bool
+	// WantsMostPermits makes the client ask for just over half of a hot semaphore's permits. Its workers then follow each
+	// other as they do on a mutex, while other clients' permits come and go beside them.
+	WantsMostPermits bool
 	// Database names the data that Nodes lead to. Clients with different databases do not share locks.
 	Database string
 }

@@ -7,12 +7,14 @@ import (
 	"strings"
 )
 
-// CountGrants is the name under which granted locks are counted.
-const CountGrants = "grants"
+// The names under which granted locks are counted.
+const (
+	CountGrants         = "grants"
+	CountSeveralPermits = "grants of several permits"
+)
 
 // The other outcomes that workers count.
 const (
-	countSeveralPermits  = "grants of several permits"
 	countUnreadTokens    = "tokens never read"
 	countDo              = "functions run by Do"
 	countLockAll         = "LockAll grants"
@@ -33,6 +35,7 @@ const (
 	countLost            = "leases lost"
 	countLeasesClosed    = "leases ended by Close"
 	countShutdowns       = "graceful shutdowns"
+	countOwnedWaits      = "owned locks granted to waiters"
 	countOwnedRenewals   = "owned locks renewed"
 	countOwnedReleases   = "owned locks released"
 	countOwnedRecoveries = "owned locks found by a retry"
@@ -41,10 +44,10 @@ const (
 
 // Outcomes lists everything that a long run with all features and faults must count at least once.
 var Outcomes = []string{
-	CountGrants, countSeveralPermits, countUnreadTokens, countDo, countLockAll, countTerms, countRefusals,
+	CountGrants, CountSeveralPermits, countUnreadTokens, countDo, countLockAll, countTerms, countRefusals,
 	countTimeouts, countOutages, countWaitsClosed, countAvailable, countTTLsLengthened, countTTLsShortened,
 	countLeftToExpire, countMinimumHolds, countReleaseRequests, countExpired, countOverdue, countRevoked, countLost,
-	countLeasesClosed, countShutdowns, countOwnedRenewals, countOwnedReleases, countStaleWrites,
+	countLeasesClosed, countShutdowns, countOwnedWaits, countOwnedRenewals, countOwnedReleases, countStaleWrites,
 }
 
 // Counts says how often things have happened, by name. It shows that a test has done what it is meant to.

@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/redlatch/redlatch/conformance/checker"
+	"github.com/redlatch/redlatch/tests/checker"
 )
 
 // An Event is something that a worker reports. Exactly one field is set. It can be sent as JSON.

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/redlatch/redlatch"
-	"github.com/redlatch/redlatch/conformance/checker"
+	"github.com/redlatch/redlatch/tests/checker"
 )
 
 type lockKind int
@@ -67,25 +67,35 @@ func (w *worker) newLock(p *provider, kind lockKind, index int) lock {
 	name := lockName(index)
 	switch kind {
 	case mutex:
-		l.Locker = must(p.Mutex(name).With(opts))
+		l.Locker = p.Mutex(name).With(opts)
 		l.template = checker.Acquisition{Name: "mutex:" + name, Kind: checker.Exclusive}
 	case writer:
-		l.Locker = must(p.RWMutex(name).With(opts))
+		l.Locker = p.RWMutex(name).With(opts)
 		l.template = checker.Acquisition{Name: "rw:" + name, Kind: checker.Exclusive}
 	case reader:
-		l.Locker = must(p.RWMutex(name).With(opts)).RLocker()
+		l.Locker = p.RWMutex(name).With(opts).RLocker()
 		l.template = checker.Acquisition{Name: "rw:" + name, Kind: checker.Shared}
 	case permits:
-		limit, weight := []int{3, 1, 2, 5}[index%4], 1
-		if w.oneIn(4) {
-			weight += w.rng.IntN(limit)
-		}
-		l.semaphore = must(must(p.Semaphore(semaphoreName(index), limit)).With(opts))
-		l.Locker = must(l.semaphore.LockerN(weight))
+		limit := []int{3, 1, 2, 5}[index%4]
+		weight := w.randomWeight(limit)
+		l.semaphore = p.Semaphore(semaphoreName(index), limit).With(opts)
+		l.Locker = l.semaphore.LockerN(weight)
 		l.template = checker.Acquisition{Name: l.Name(), Kind: checker.Permit, Weight: weight, Limit: limit}
 	}
 	l.template.Name = w.client.Database + l.template.Name
 	return l
+}
+
+// randomWeight returns how many of a semaphore's permits to ask for.
+func (w *worker) randomWeight(limit int) int {
+	switch {
+	case w.phase.Load().HotSemaphore && w.client.WantsMostPermits:
+		return limit/2 + 1
+	case w.oneIn(4):
+		return 1 + w.rng.IntN(limit)
+	default:
+		return 1
+	}
 }
 
 // randomOptions mostly returns the defaults, because a lock is passed on only between callers with equal options.
@@ -99,12 +109,4 @@ func (w *worker) randomOptions() redlatch.LockOptions {
 	default:
 		return redlatch.LockOptions{}
 	}
-}
-
-// must is for constructors whose arguments are known to be valid.
-func must[T any](value T, err error) T {
-	if err != nil {
-		panic(err)
-	}
-	return value
 }

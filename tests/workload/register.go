@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/redlatch/redlatch/conformance/checker"
+	"github.com/redlatch/redlatch/tests/checker"
 )
 
 // An access is a holder's read or write of the register that its lock protects.

@@ -15,17 +15,18 @@ import (
 type KeyRole int
 
 const (
-	HoldersKey KeyRole = iota // stores the lock's holders
-	StateKey                  // stores the last fencing token
-	QueueKey                  // either of the two keys that hold the waiters
-	SlotsKey                  // stores the slots of a semaphore's holders
-	OwnerKey                  // stores the record of an owned lock
-	MarkKey                   // lets a client detect that two of its nodes are the same server
+	HoldersKey    KeyRole = iota // stores the lock's holders
+	StateKey                     // stores the last fencing token
+	QueueKey                     // either of the two keys that hold the waiters
+	SlotsKey                     // stores the slots of a semaphore's holders
+	OwnerKey                     // stores the record of an owned lock
+	TombstonesKey                // keeps released IDs out
+	MarkKey                      // lets a client detect that two of its nodes are the same server
 )
 
 // RoleOf returns the role of one of the keys that the workload creates.
 func RoleOf(key string) KeyRole {
-	if strings.Contains(key, "redlatch:mark:") {
+	if strings.Contains(key, "mark:redlatch:") {
 		return MarkKey
 	}
 	switch key[strings.LastIndexAny(key, ":|")+1:] {
@@ -35,6 +36,8 @@ func RoleOf(key string) KeyRole {
 		return QueueKey
 	case "slots":
 		return SlotsKey
+	case "tombstones":
+		return TombstonesKey
 	case "owner":
 		return OwnerKey
 	default:
@@ -48,6 +51,8 @@ func (c *Config) MaxKeyTTL(role KeyRole) time.Duration {
 	switch role {
 	case MarkKey:
 		return tuning.MarkTTL
+	case TombstonesKey:
+		return 2 * time.Minute
 	case QueueKey:
 		return c.Options.MaxBusyWait + c.Options.Timeout
 	case StateKey:

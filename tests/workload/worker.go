@@ -75,6 +75,8 @@ func (w *worker) performOperation(ctx, phaseCtx context.Context, phase *activePh
 		w.lockAll(phaseCtx)
 	case w.uses(OwnedLocks, 12):
 		w.useOwnedLock(phaseCtx)
+	case phase.HotSemaphore && !w.client.NoSemaphores:
+		w.lockOne(ctx, w.newLock(w.client.provider.Load(), permits, 0))
 	case phase.HotLock && !w.oneIn(6):
 		w.lockOne(ctx, w.newLock(w.client.provider.Load(), mutex, 0))
 	default:

@@ -70,6 +70,8 @@ type Phase struct {
 
 	// HotLock makes the first worker of each client mostly use one mutex, while the other workers rest.
 	HotLock bool
+	// HotSemaphore makes all workers use one semaphore. See [ClientConfig].WantsMostPermits.
+	HotSemaphore bool
 
 	NodesWork  bool // no call may fail because of a node
 	LeasesLast bool // no lease may be lost, unless the workload itself ends it

@@ -41,7 +41,8 @@ type Node struct {
 }
 
 // Dial returns a Scripter on a new client, and a function that closes the client. The client has its default
-// settings, unless tuned is set. Then it has the other settings that change how it behaves under faults.
+// settings, unless tuned is set. Then it has the other settings that change how it behaves under faults. They do
+// not include AlwaysPipelining, which the adapters' documentation warns against.
 func Dial(client string, node Node, tuned bool) (s redlatch.Scripter, closeClient func(), err error) {
 	switch client {
 	case GoRedis:
@@ -60,7 +61,7 @@ func Dial(client string, node Node, tuned bool) (s redlatch.Scripter, closeClien
 		return redigo.New(pool), func() { _ = pool.Close() }, nil
 
 	case Rueidis:
-		opts := rueidisclient.ClientOption{InitAddress: node.Addrs, AlwaysPipelining: tuned, DisableCache: tuned}
+		opts := rueidisclient.ClientOption{InitAddress: node.Addrs, DisableCache: tuned}
 		opts.Sentinel.MasterSet, opts.Sentinel.TopologyRefreshInterval = node.Primary, sentinelRefresh
 		c, err := rueidisclient.NewClient(opts)
 		if err != nil {
@@ -69,7 +70,7 @@ func Dial(client string, node Node, tuned bool) (s redlatch.Scripter, closeClien
 		return rueidis.New(c), c.Close, nil
 
 	case ValkeyGo:
-		opts := valkeyclient.ClientOption{InitAddress: node.Addrs, AlwaysPipelining: tuned, DisableCache: tuned}
+		opts := valkeyclient.ClientOption{InitAddress: node.Addrs, DisableCache: tuned}
 		opts.Sentinel.MasterSet, opts.Sentinel.TopologyRefreshInterval = node.Primary, sentinelRefresh
 		c, err := valkeyclient.NewClient(opts)
 		if err != nil {

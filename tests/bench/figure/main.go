@@ -1,0 +1,226 @@
+// Figure draws docs/benchmarks.png from data.json, which the benchmarks write. Run it in tests/bench:
+//
+//	go run ./figure
+//
+// It is a separate program to keep the plotting library and its fonts out of the processes that are measured.
+package main
+
+import (
+	"bytes"
+	_ "embed"
+	"encoding/json"
+	"errors"
+	"flag"
+	"fmt"
+	"image/color"
+	"io"
+	"log"
+	"os"
+	"slices"
+
+	xfont "golang.org/x/image/font"
+	"gonum.org/v1/plot"
+	"gonum.org/v1/plot/font"
+	"gonum.org/v1/plot/plotter"
+	"gonum.org/v1/plot/text"
+	"gonum.org/v1/plot/vg"
+	"gonum.org/v1/plot/vg/draw"
+	"gonum.org/v1/plot/vg/vgimg"
+)
+
+//go:embed data.json
+var encodedData []byte
+
+// measurements are indexed by experiment, contender and metric.
+type measurements map[string]map[string]map[string]float64
+
+// libraries are the bars of each panel, from the top.
+var libraries = []struct{ label, contender string }{
+	{"redlatch", "redlatch on go-redis"},
+	{"redsync", "redsync on go-redis"},
+	{"redislock", "redislock on go-redis"},
+	{"rueidislock", "rueidislock"},
+}
+
+// A panel is a bar chart of one metric.
+type panel struct {
+	title, subtitle    string
+	experiment, metric string
+	format             string  // of the label beside each bar
+	unit               float64 // what the label's number counts
+}
+
+// A group is a grid of panels under a heading.
+type group struct {
+	heading, note string
+	panels        []panel
+}
+
+var groups = []group{
+	{"Cost", "One server. Shorter is better, except for throughput. Each panel has its own scale.", []panel{
+		{"One caller, loopback", "time to lock and release", "one caller", "p50 µs", "%.0f µs", 1},
+		{"One caller, Redis 2 ms away", "time to lock and release", "one caller, 2 ms", "p50 µs", "%.1f ms", 1000},
+		{"8 processes, one lock", "gap between holders", "8 processes, one lock", "p50 gap µs", "%.1f ms", 1000},
+		{"64 callers: throughput", "locks per second (longer is better)", "64 callers", "pairs/s", "%.0fk", 1000},
+		{"64 callers: client", "CPU time per lock", "64 callers", "client µs per pair", "%.1f µs", 1},
+		{"64 callers: server", "CPU time per lock", "64 callers", "server µs per pair", "%.1f µs", 1},
+	}},
+	{"Faults", "Shorter is better. Usual TTLs: redlatch and redislock 30 s, redsync 8 s, rueidislock 5 s.", []panel{
+		{"Holder killed", "time until the next holder", "Holder killed", "takeover s", "%.1f s", 1},
+		{"Holder partitioned", "time with two holders", "Holder partitioned", "two holders s", "%.2f s", 1},
+		{"Holder paused", "stale writes that fencing cannot reject", "Holder paused", "unfenced writes", "%.1f", 1},
+		{"Key deleted", "time with two holders", "Key deleted", "two holders s", "%.2f s", 1},
+		{"Server restarts empty", "time with two holders", "Server restarts empty", "two holders s", "%.2f s", 1},
+		{"Failover loses the lock", "time with two holders", "Address moves, lock lost", "two holders s", "%.2f s", 1},
+	}},
+}
+
+// The layout is in points. GitHub shows a README about 830 pixels wide, so a point becomes about a pixel.
+const (
+	columns       = 3
+	figureWidth   = 800
+	margin        = 16
+	headingHeight = 36
+	panelHeight   = 120
+	titleHeight   = 36
+	panelGap      = 14
+	barThickness  = 13
+	dotsPerInch   = 144 // two per point, for dense screens
+)
+
+var (
+	ink       = color.RGBA{0x1f, 0x23, 0x28, 0xff}
+	faintInk  = color.RGBA{0x59, 0x63, 0x6e, 0xff}
+	ourColor  = color.RGBA{0x09, 0x69, 0xda, 0xff}
+	peerColor = color.RGBA{0xa8, 0xb1, 0xbb, 0xff}
+)
+
+func main() {
+	output := flag.String("o", "../../docs/benchmarks.png", "the PNG `file` to write")
+	flag.Parse()
+
+	var image bytes.Buffer
+	if err := drawFigure(&image); err != nil {
+		log.Fatal(err)
+	}
+	if err := os.WriteFile(*output, image.Bytes(), 0o644); err != nil {
+		log.Fatal(err)
+	}
+}
+
+// drawFigure writes a PNG. Its background is opaque, so that it is as legible on a dark page as on a light one.
+func drawFigure(w io.Writer) error {
+	var data measurements
+	if err := json.Unmarshal(encodedData, &data); err != nil {
+		return err
+	}
+
+	height := vg.Length(margin)
+	for _, g := range groups {
+		height += headingHeight + vg.Length(len(g.panels)/columns)*panelHeight
+	}
+	image := vgimg.NewWith(
+		vgimg.UseWH(figureWidth, height), vgimg.UseDPI(dotsPerInch), vgimg.UseBackgroundColor(color.White))
+
+	const panelWidth = (figureWidth - 2*margin) / columns
+	top := height - margin // y increases upward
+	for _, g := range groups {
+		drawHeading(draw.New(image), g, top)
+		top -= headingHeight
+
+		for row := range slices.Chunk(g.panels, columns) {
+			for i, p := range row {
+				left := vg.Length(margin + i*panelWidth)
+				area := draw.Canvas{Canvas: image, Rectangle: vg.Rectangle{
+					Min: vg.Point{X: left, Y: top - panelHeight + panelGap},
+					Max: vg.Point{X: left + panelWidth - panelGap, Y: top},
+				}}
+				if err := drawPanel(area, p, data); err != nil {
+					return fmt.Errorf("panel %q: %w", p.title, err)
+				}
+			}
+			top -= panelHeight
+		}
+	}
+
+	_, err := vgimg.PngCanvas{Canvas: image}.WriteTo(w)
+	return err
+}
+
+func drawHeading(c draw.Canvas, g group, top vg.Length) {
+	const noteIndent, noteDrop, ruleDrop = 70, 5, 25
+	c.FillText(bold(textStyle(18, ink)), vg.Point{X: margin, Y: top}, g.heading)
+	c.FillText(textStyle(13, faintInk), vg.Point{X: margin + noteIndent, Y: top - noteDrop}, g.note)
+	c.StrokeLine2(draw.LineStyle{Color: peerColor, Width: 1}, margin, top-ruleDrop, figureWidth-margin, top-ruleDrop)
+}
+
+func drawPanel(c draw.Canvas, p panel, data measurements) error {
+	c.FillText(bold(textStyle(14, ink)), vg.Point{X: c.Min.X, Y: c.Max.Y}, p.title)
+	c.FillText(textStyle(13, faintInk), vg.Point{X: c.Min.X, Y: c.Max.Y - titleHeight/2 + 2}, p.subtitle)
+
+	chart := plot.New()
+	var names []string
+	for i, library := range slices.Backward(libraries) {
+		metrics := data[p.experiment][library.contender]
+		value, ok := metrics[p.metric]
+		if !ok {
+			return fmt.Errorf("there is no measurement for %s; run its section again", library.label)
+		}
+
+		label, fill := fmt.Sprintf(p.format, value/p.unit), peerColor
+		if metrics["share with no holder"] == 1 {
+			label = "0, but the waiter hangs"
+		} else if value == 0 {
+			label = "0"
+		}
+		if i == 0 {
+			fill = ourColor
+		}
+		if err := addBar(chart, float64(len(names)), value, label, fill); err != nil {
+			return err
+		}
+		names = append(names, library.label)
+	}
+
+	const roomForLabels = 1.45
+	chart.X.Min, chart.X.Max = 0, chart.X.Max*roomForLabels
+	if chart.X.Max == 0 {
+		chart.X.Max = 1
+	}
+	chart.HideX()
+	chart.NominalY(names...)
+	chart.Y.Tick.Label.Font, chart.Y.Tick.Label.Color = sans(13), ink
+	chart.Draw(draw.Crop(c, 0, 0, 0, -titleHeight))
+	return nil
+}
+
+// addBar adds a horizontal bar, with a label at its end.
+func addBar(chart *plot.Plot, position, value float64, label string, fill color.Color) error {
+	bar, barErr := plotter.NewBarChart(plotter.Values{value}, barThickness)
+	labels, labelErr := plotter.NewLabels(
+		plotter.XYLabels{XYs: plotter.XYs{{X: value, Y: position}}, Labels: []string{label}})
+	if err := errors.Join(barErr, labelErr); err != nil {
+		return err
+	}
+
+	bar.Horizontal, bar.XMin = true, position
+	bar.Color, bar.LineStyle.Color = fill, fill
+	labels.Offset = vg.Point{X: 5, Y: 2}
+	labels.TextStyle[0] = textStyle(13, ink)
+	labels.TextStyle[0].YAlign = text.YCenter
+	chart.Add(bar, labels)
+	return nil
+}
+
+func sans(size vg.Length) font.Font {
+	return font.Font{Typeface: "Liberation", Variant: "Sans", Size: size}
+}
+
+func textStyle(size vg.Length, c color.Color) text.Style {
+	return text.Style{Font: sans(size), Color: c, YAlign: text.YTop, Handler: plot.DefaultTextHandler}
+}
+
+func bold(style text.Style) text.Style {
+	style.Font.Weight = xfont.WeightBold
+	return style
+}

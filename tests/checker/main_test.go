@@ -1,0 +1,10 @@
+package checker_test
+
+import (
+	"os"
+	"testing"
+
+	"github.com/redlatch/redlatch/internal/testkit/leaktest"
+)
+
+func TestMain(m *testing.M) { os.Exit(leaktest.Check(m.Run())) }

@@ -1,0 +1,166 @@
+package servers_test
+
+import (
+	"context"
+	"net"
+	"os"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	redigo "github.com/gomodule/redigo/redis"
+	"github.com/redis/go-redis/v9"
+	"github.com/redis/rueidis"
+	"github.com/valkey-io/valkey-go"
+
+	goredisadapter "github.com/redlatch/redlatch/adapters/goredis"
+	redigoadapter "github.com/redlatch/redlatch/adapters/redigo"
+	rueidisadapter "github.com/redlatch/redlatch/adapters/rueidis"
+	valkeyadapter "github.com/redlatch/redlatch/adapters/valkeygo"
+	"github.com/redlatch/redlatch/core"
+)
+
+// exampleClients are set up as in the documentation, because that is what people copy. They take only the
+// addresses and the primary's name from an endpoint. TestFailoverTestsUseTheDocumentedSettings reads this file.
+var exampleClients = []client{
+	{"go-redis", dialGoRedisExample},
+	{"redigo", dialRedigoExample},
+	{"rueidis", dialRueidisExample},
+	{"valkey-go", dialValkeyExample},
+}
+
+func dialGoRedisExample(t testing.TB, e endpoint) core.Scripter {
+	var c *redis.Client
+	if e.primaryName == "" {
+		c = redis.NewClient(&redis.Options{Addr: e.addrs[0]})
+	} else {
+		c = redis.NewFailoverClient(&redis.FailoverOptions{
+			MasterName:    e.primaryName,
+			SentinelAddrs: e.addrs,
+			Dialer:        redis.NewDialer(&redis.Options{DialTimeout: time.Second}),
+			DialerRetries: 1,
+			ReadTimeout:   time.Second,
+		})
+	}
+	t.Cleanup(func() { c.Close() })
+	return goredisadapter.New(c)
+}
+
+func dialRedigoExample(t testing.TB, e endpoint) core.Scripter {
+	pool := newExamplePool(e)
+	if e.primaryName != "" {
+		pool.DialContext = func(ctx context.Context) (redigo.Conn, error) {
+			addr, err := lookUpPrimary(ctx, e)
+			if err != nil {
+				return nil, err
+			}
+			return newExamplePool(endpointAt(addr)).DialContext(ctx)
+		}
+	}
+	t.Cleanup(func() { pool.Close() })
+	return redigoadapter.New(pool)
+}
+
+func newExamplePool(e endpoint) *redigo.Pool {
+	return &redigo.Pool{
+		MaxIdle:     16,
+		IdleTimeout: 3 * time.Minute,
+		DialContext: func(ctx context.Context) (redigo.Conn, error) {
+			return redigo.DialContext(ctx, "tcp", e.addrs[0], redigo.DialReadTimeout(3*time.Second))
+		},
+	}
+}
+
+func dialRueidisExample(t testing.TB, e endpoint) core.Scripter {
+	t.Helper()
+	opts := rueidis.ClientOption{InitAddress: slices.Clone(e.addrs)}
+	if e.primaryName != "" {
+		opts.Sentinel = rueidis.SentinelOption{
+			MasterSet: e.primaryName,
+			Dialer:    net.Dialer{Timeout: time.Second, KeepAlive: time.Second},
+		}
+	}
+	c, err := rueidis.NewClient(opts)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(c.Close)
+	return rueidisadapter.New(c)
+}
+
+func dialValkeyExample(t testing.TB, e endpoint) core.Scripter {
+	t.Helper()
+	opts := valkey.ClientOption{InitAddress: slices.Clone(e.addrs)}
+	if e.primaryName != "" {
+		opts.Sentinel = valkey.SentinelOption{
+			MasterSet: e.primaryName,
+			Dialer:    net.Dialer{Timeout: time.Second, KeepAlive: time.Second},
+		}
+	}
+	c, err := valkey.NewClient(opts)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(c.Close)
+	return valkeyadapter.New(c)
+}
+
+func TestFailoverTestsUseTheDocumentedSettings(t *testing.T) {
+	for typeName, files := range map[string][]string{
+		"redis.Options":          {"README.md", "docs/clients.md", "adapters/goredis/example_test.go"},
+		"redis.FailoverOptions":  {"adapters/goredis/doc.go"},
+		"redis.Pool":             {"docs/clients.md", "adapters/redigo/example_test.go"},
+		"rueidis.ClientOption":   {"docs/clients.md", "adapters/rueidis/example_test.go"},
+		"rueidis.SentinelOption": {"adapters/rueidis/doc.go"},
+		"valkey.SentinelOption":  {"adapters/valkeygo/doc.go"},
+		"valkey.ClientOption":    {"adapters/valkeygo/example_test.go"},
+	} {
+		tested := firstLiteral(t, "examples_test.go", typeName)
+		for _, file := range files {
+			if documented := firstLiteral(t, "../../"+file, typeName); documented != tested {
+				t.Errorf("%s has\n\t%s\nbut the failover tests use\n\t%s", file, documented, tested)
+			}
+		}
+	}
+}
+
+var (
+	// commentsAndSpace keeps the code in a doc comment, whose lines start with "//" and a tab.
+	commentsAndSpace = regexp.MustCompile(`// .*|//|\s`)
+
+	// toDocumented replaces what this file has to write differently from the documentation.
+	toDocumented = strings.NewReplacer(
+		"redigo.", "redis.",
+		"e.primaryName", `"main"`,
+		"e.addrs[0]", `"localhost:6379"`,
+		"slices.Clone(e.addrs)", `[]string{"localhost:6379"}`,
+		"e.addrs", `[]string{"sentinel-0:26379", "sentinel-1:26379", "sentinel-2:26379"}`,
+	)
+)
+
+// firstLiteral returns the file's first composite literal of the given type, without comments and spaces.
+func firstLiteral(t *testing.T, file, typeName string) string {
+	t.Helper()
+	content, err := os.ReadFile(file)
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	_, rest, _ := strings.Cut(toDocumented.Replace(string(content)), typeName+"{")
+	depth := 1
+	for i, r := range rest {
+		switch r {
+		case '{':
+			depth++
+		case '}':
+			depth--
+		}
+		if depth == 0 {
+			return typeName + "{" + commentsAndSpace.ReplaceAllString(rest[:i+1], "")
+		}
+	}
+	t.Fatalf("%s has no %s", file, typeName)
+	return ""
+}

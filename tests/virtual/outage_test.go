@@ -1,0 +1,229 @@
+package virtual_test
+
+// These tests check that the library's retries do not make an outage worse, and that errors blame the right party.
+
+import (
+	"context"
+	"fmt"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/redlatch/redlatch"
+	"github.com/redlatch/redlatch/core"
+	"github.com/redlatch/redlatch/internal/tuning"
+	"github.com/redlatch/redlatch/observe"
+	"github.com/redlatch/redlatch/tests/sim"
+)
+
+// withOwnedLock adds to allKinds an entry that stands for the owned lock, which is no Locker.
+var withOwnedLock = append([]kind{{name: "owned"}}, allKinds...)
+
+// tryOnce tries to acquire a lock of kind k, and releases it.
+func (w *world) tryOnce(p *process, k kind) error {
+	if k.lock == nil {
+		if err := errorOf(p.owned().Acquire(w.ctx, "alice", expiry, nil)); err != nil {
+			return err
+		}
+		return p.owned().Release(w.ctx, "alice")
+	}
+
+	lease, err := k.lock(p).TryLock(w.ctx)
+	if err != nil {
+		return err
+	}
+	return lease.Release(w.ctx)
+}
+
+// countNodeDown returns options with an observer that counts NodeDown events.
+func countNodeDown(count *atomic.Int64) redlatch.Options {
+	return redlatch.Options{Observer: func(e observe.Event) {
+		if e.Kind == observe.NodeDown {
+			count.Add(1)
+		}
+	}}
+}
+
+// As during CLIENT PAUSE WRITE, each batch keeps its connection until the server resumes.
+func TestStalledServerLeavesRoomInThePool(t *testing.T) {
+	const poolSize, attempts = 20, 4
+	runKinds(t, withOwnedLock, func(w *world, k kind) {
+		p := w.newProcess()
+		leader := w.lock(p.Mutex("leader"))
+		time.Sleep(cadence - 100*ms) // its extension falls into the stall
+
+		var inUse atomic.Int64
+		p.inject(anyScript, always, func(b batch) ([]any, error) {
+			inUse.Add(1)
+			defer inUse.Add(-1)
+			return b.send()
+		})
+		w.nodes[0].Pause()
+		var wg sync.WaitGroup
+		for range attempts {
+			wg.Go(func() { wantEqual(w, "the attempt times out", isNodeError(w.tryOnce(p, k)), true) })
+		}
+
+		var most int64
+		for range 45 {
+			time.Sleep(100 * ms)
+			most = max(most, inUse.Load())
+		}
+		wantBetween(w, "connections in use", most, attempts, poolSize-1)
+		wg.Wait()
+		w.nodes[0].Resume()
+		time.Sleep(expiry)
+		w.release(leader)
+	}, 1)
+}
+
+// A gateway has silently dropped all of the pool's connections.
+func TestLeaseSurvivesAPoolOfDeadConnections(t *testing.T) {
+	runAllKinds(t, func(w *world, k kind) {
+		p := w.newProcess()
+		lease := w.lock(k.lock(p))
+		p.inject("extend", 50, dropRequest)
+		time.Sleep(2 * expiry)
+		w.release(lease)
+	})
+}
+
+// The proxy accepts each connection and closes it. Every attempt leaves a release that is retried in the background.
+func TestDeadNodeBehindAProxyCostsFewConnections(t *testing.T) {
+	const period, interval = 5 * time.Second, 50 * ms
+	runKinds(t, withOwnedLock, func(w *world, k kind) {
+		p := w.newProcess()
+		w.mustSucceed(w.tryOnce(p, k))
+		time.Sleep(fewRoundTrips)
+		dead := p.conns[0]
+		before := dead.roundTrips()
+		remove := dead.inject(anyScript, always, failWith(errBroken))
+
+		for end := time.Now().Add(period); time.Now().Before(end); time.Sleep(interval) {
+			wantEqual(w, "the attempt succeeds", w.tryOnce(p, k) == nil, len(w.nodes) == 3)
+		}
+		limit := tuning.MaxBrokenInARow + tuning.MaxBatchesInFlight + int(period/tuning.ReconnectInterval)
+		wantBetween(w, "connections", dead.roundTrips()-before, tuning.MaxBrokenInARow, limit)
+
+		remove()
+		w.wantNoError(w.tryOnce(p, k))
+	}, 1, 3)
+}
+
+func TestDeniedPublishIsNoOutage(t *testing.T) {
+	runAllKinds(t, func(w *world, k kind) {
+		var downs atomic.Int64
+		holder, standby := w.newProcess(), w.newProcessWith(countNodeDown(&downs))
+		lease := w.lock(k.rival(holder))
+		standby.inject("publish", always, func(b batch) ([]any, error) {
+			replies, err := b.send()
+			for i := range replies {
+				if b.calls[i].name == "publish" {
+					replies[i] = sim.ReplyError("NOPERM this user has no permissions to run the 'publish' command")
+				}
+			}
+			return replies, err
+		})
+		next := w.wait(k.lock(standby))
+
+		time.Sleep(25 * time.Second)
+		wantEqual(w, "heartbeats", standby.calls("publish"), len(w.nodes))
+		wantEqual(w, "NodeDown events", downs.Load(), 0)
+		w.release(lease)
+		<-next.done
+		w.wantNoError(next.err)
+	})
+}
+
+// pauseProcess is a pause of the process while a batch is in flight. Timers are never late in virtual time, so it
+// steps the wall clock, which makes them seem so. The reply is then held back for the given time.
+func pauseProcess(p *process, pause, holdBack time.Duration) fault {
+	step := sync.OnceFunc(func() { p.machine.Step(pause) })
+	return func(b batch) ([]any, error) {
+		replies, err := b.send()
+		step()
+		time.Sleep(holdBack)
+		return replies, err
+	}
+}
+
+// The batch's timer runs before the reply is read. Timeout is too short for an ordinary retransmission.
+func TestPauseOfTheProcessFailsNoCall(t *testing.T) {
+	runKinds(t, withOwnedLock, func(w *world, k kind) {
+		var downs atomic.Int64
+		opts := countNodeDown(&downs)
+		opts.Timeout = 150 * ms
+		p := w.newProcessWith(opts)
+		w.mustSucceed(w.tryOnce(p, k))
+		time.Sleep(fewRoundTrips)
+
+		p.inject(anyScript, once, pauseProcess(p, 4*time.Second, time.Second))
+		w.wantNoError(w.tryOnce(p, k))
+		time.Sleep(2 * time.Second)
+		wantEqual(w, "NodeDown events", downs.Load(), 0)
+	}, 1, 3)
+}
+
+func TestGrantThatAPauseHasUsedUpIsRejected(t *testing.T) {
+	runKinds(t, withOwnedLock, func(w *world, k kind) {
+		p := w.newProcess()
+		p.inject("acquire", once, pauseProcess(p, 4*time.Second, fewRoundTrips))
+		err := w.tryOnce(p, k)
+		w.wantError(err, errNode, redlatch.ErrTimeout)
+		w.wantMessage(err, "this process was paused for up to 4", "MinValidity")
+
+		// A slow node is still blamed after that.
+		time.Sleep(time.Second)
+		slow := w.withTTL(p.Mutex("other"), time.Second)
+		p.inject("acquire", always, delayReply(600*ms))
+		w.wantMessage(w.tryLockError(slow), "no reply in time", "MinValidity")
+	}, 1, 3)
+}
+
+// The release shares its batch with a script that the node has not cached, and the pool has no connection for the
+// second trip. The whole batch is sent again, and the release then finds the lock gone.
+func TestSecondTripAfterNoScriptCausesNoFalseLoss(t *testing.T) {
+	runKinds(t, allKinds, func(w *world, k kind) {
+		pool := &busyForEval{}
+		p := w.newProcessOn(adaptEach(func(c *conn) core.Scripter {
+			pool.Link = c.link
+			return pool
+		}), redlatch.Options{})
+		w.wantFree(k.lock(p))
+		lease := w.lock(k.lock(p))
+		other := w.lock(p.Mutex("other"))
+
+		// While the node is paused, calls fill all the batches in flight, and the next two have to share one.
+		w.nodes[0].Pause()
+		var wg sync.WaitGroup
+		inOrder := func(f func() error) {
+			wg.Go(func() { w.wantNoError(f()) })
+			time.Sleep(ms)
+		}
+		for i := range tuning.MaxBatchesInFlight {
+			inOrder(func() error { _, err := p.Mutex(fmt.Sprint(i)).TryLock(w.ctx); return err })
+		}
+		inOrder(func() error { return lease.Release(w.ctx) })
+		inOrder(func() error { return errorOf(p.OwnedLock("uncached").Acquire(w.ctx, "alice", expiry, nil)) })
+		pool.isBusy.Store(true)
+		w.nodes[0].Resume()
+
+		wg.Wait()
+		wantEqual(w, "a second trip has failed", !pool.isBusy.Load(), true)
+		w.release(other)
+	}, 1)
+}
+
+// A busyForEval client has no free connection for the next pipeline of EVAL after isBusy is set.
+type busyForEval struct {
+	*sim.Link
+	isBusy atomic.Bool
+}
+
+func (c *busyForEval) Pipeline(ctx context.Context, calls []core.Call) ([]any, error) {
+	if calls[0].Command == "EVAL" && c.isBusy.Swap(false) {
+		return nil, core.ErrPoolExhausted
+	}
+	return c.Link.Pipeline(ctx, calls)
+}
