@@ -3,7 +3,7 @@
 # Each module must work by itself, as it does for users. go.work is for editors.
 export GOWORK := off
 
-.PHONY: help demo check test test-all test-oldest-go lint sim chaos spec mutants bench images packages release
+.PHONY: help demo check test test-all test-oldest-go lint sim chaos spec mutants bench packages release
 
 help:
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "make %-16s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -14,7 +14,7 @@ demo: ## Watch locks at work on embedded servers (10 s; needs only Go)
 check: ## Run gofmt, go vet and the tests that need no server (under 1 min; needs only Go)
 	@scripts/test.sh style unit
 
-test: ## Also test the adapters, the command and the integrations (under 4 min; uses Docker or redis-server if present)
+test: ## Also test the adapters, the command and the integrations (under 4 min; says what it leaves out without Docker or redis-server)
 	@scripts/test.sh style unit adapters command integrations load
 
 test-all: ## Run every test, on every server and client version (about 20 min; .ci/run lists what it needs)
@@ -30,7 +30,9 @@ sim: ## Simulate random faults for HOURS=10 of virtual time, from a random SEED
 	scripts/sim.sh $(or $(HOURS),10) $(SEED)
 
 chaos: ## Inject faults into real servers and processes for FOR=2m per deployment; ONLY=sentinel picks one
-	go test -C tests/chaos -timeout 0 -run 'TestChaos/$(ONLY)' -for $(or $(FOR),2m) $(if $(SEED),-seed $(SEED))
+	@export REDLATCH_SERVERS=$$(scripts/servers.sh); \
+		[ "$$REDLATCH_SERVERS" != miniredis ] || { echo "make chaos needs Docker or redis-server" >&2; exit 1; }; \
+		go test -C tests/chaos -timeout 0 -run 'TestChaos/$(ONLY)' -for $(or $(FOR),2m) $(if $(SEED),-seed $(SEED))
 
 spec: ## Check the Spin models of the protocol (needs spin); ONLY=mutex picks one
 	@scripts/spec.sh $(ONLY)
@@ -38,11 +40,9 @@ spec: ## Check the Spin models of the protocol (needs spin); ONLY=mutex picks on
 mutants: ## Plant bugs in the library one at a time, and check that the tests catch each
 	go run -C tests ./mutants
 
-bench: ## Regenerate docs/benchmarks.md (10 min; needs redis-server and a quiet machine); ONLY=latency,faults picks sections
-	go run -C tests/bench . -write ../../docs/benchmarks.md $(if $(ONLY),-only $(ONLY))
-
-images: ## Build the server images now, instead of when a test first needs them
-	go run -C conformance/redistest ./cmd/redistest -images
+bench: ## Regenerate docs/benchmarks.md and its figure (9 min; needs redis-server and a quiet machine); ONLY=latency,faults picks sections
+	go run -C tests/bench . -write $(if $(ONLY),-only $(ONLY))
+	go run -C tests/bench ./figure
 
 packages: ## Build the command's archives and Debian packages into TO=dist
 	@scripts/packages.sh $(or $(TO),dist)

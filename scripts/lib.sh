@@ -36,6 +36,12 @@ tool() {
 	echo "$dir/$name"
 }
 
+# redistest runs the command of that name, which it builds first.
+redistest() {
+	local program=$repository/.tools/redistest
+	go build -C "$repository/conformance/redistest" -o "$program" ./cmd/redistest && "$program" "$@"
+}
+
 failures=()
 
 # step FOLDER COMMAND... runs a command in a folder. If it fails, the remaining steps still run.

@@ -3,8 +3,7 @@
 #
 #   scripts/test.sh unit adapters
 #
-# Tests use containers if an engine is running, and otherwise redis-server or, as a last resort,
-# miniredis. Package conformance/redistest documents the variables that override that choice.
+# scripts/servers.sh chooses the servers. What cannot run on them is left out, and listed at the end.
 source "$(dirname "$0")/lib.sh"
 
 adapters=(adapters/goredis adapters/redigo adapters/rueidis adapters/valkeygo)
@@ -15,12 +14,13 @@ suite_style() {
 }
 
 suite_unit() {
-	step . env REDLATCH_REQUIRED= go test -short ./... # skips the tests that need a server
+	step . go test -short ./...
 	step tests go test -short ./virtual
+	step tests go test -count=1 ./api
 }
 
 suite_race() {
-	step . with_servers -- go test -race ./...
+	step_with_servers . go test -race ./...
 	step tests go test -race -short ./virtual
 	step tests go test -race -short -run TestSimulation ./sim
 }
@@ -28,29 +28,33 @@ suite_race() {
 # Each adapter's go.mod requires the oldest client that it supports.
 suite_adapters() {
 	for adapter in "${adapters[@]}"; do
-		step "$adapter" with_servers -- go test -short ./...
+		step_with_servers "$adapter" go test -short ./...
 	done
 }
 
 # Without -short, the adapters also test unusual configurations of their clients.
 suite_adapters_in_depth() {
 	for adapter in "${adapters[@]}"; do
-		step . with_servers -- scripts/newest-client.sh "$adapter" go test -race ./...
+		step_with_servers . scripts/newest-client.sh "$adapter" go test -race ./...
 	done
 }
 
 # Each server version is paired with a different client, at its oldest supported version.
 suite_server_versions() {
-	step adapters/rueidis with_servers -image redis-7.0 -- go test ./...
-	step adapters/redigo with_servers -image redis-8.0 -- go test ./...
-	step adapters/valkeygo with_servers -image valkey-8.1 -- go test ./...
-	step adapters/goredis with_servers -image redis-7.0 -- go test ./...
-	if can_build redis-6.0; then
-		step adapters/goredis with_servers -image redis-6.0 -- go test -short ./...
-		step tests env REDLATCH_IMAGE=redis-6.0 go test -count=1 ./linear
+	if [[ $REDLATCH_SERVERS != containers && $REDLATCH_SERVERS != debian ]]; then
+		left_out+=("the tests on each server version, which need containers")
+		return
 	fi
-	if can_build valkey-9; then
-		step adapters/goredis with_servers -image valkey-9 -- go test -short ./...
+	REDLATCH_IMAGE=redis:7.0 step_with_servers adapters/rueidis go test ./...
+	REDLATCH_IMAGE=redis:8.0 step_with_servers adapters/redigo go test ./...
+	REDLATCH_IMAGE=valkey/valkey:8.1 step_with_servers adapters/valkeygo go test ./...
+	REDLATCH_IMAGE=redis:7.0 step_with_servers adapters/goredis go test ./...
+	if available redis:6.0; then
+		REDLATCH_IMAGE=redis:6.0 step_with_servers adapters/goredis go test -short ./...
+		REDLATCH_IMAGE=redis:6.0 step tests go test -count=1 ./linear
+	fi
+	if available valkey/valkey:9; then
+		REDLATCH_IMAGE=valkey/valkey:9 step_with_servers adapters/goredis go test -short ./...
 	fi
 }
 
@@ -90,7 +94,7 @@ suite_oldest_go() {
 	step . "$go" version
 	for module in $(published_modules); do
 		if grep -qxF "$(grep '^go ' go.mod)" "$module/go.mod"; then
-			step "$module" with_servers -- env GOTOOLCHAIN=local "$go" test -short ./...
+			step_with_servers "$module" env GOTOOLCHAIN=local "$go" test -short ./...
 		fi
 	done
 }
@@ -101,31 +105,43 @@ check_formatting() {
 	[ -z "$files" ] || fail "run gofmt -w on these files:"$'\n'"$files"
 }
 
-# The redistest command prints which kind of server it has started. It is built on first use.
-redistest() {
-	local program=$repository/.tools/redistest
-	go build -C "$repository/conformance/redistest" -o "$program" ./cmd/redistest && "$program" "$@"
+# step_with_servers FOLDER COMMAND... is a step with three real servers in REDLATCH_ADDRS.
+step_with_servers() {
+	if [ "$REDLATCH_SERVERS" = miniredis ]; then
+		left_out+=("${*:2} in $1, with the conformance suite")
+	else
+		step "$1" redistest -n 3 -- "${@:2}"
+	fi
 }
 
-# with_servers [FLAG...] -- COMMAND... runs a command with three servers in REDLATCH_ADDRS.
-with_servers() {
-	redistest -n 3 "$@"
+# available IMAGE reports whether to test an optional image. Debian may withdraw the packages for
+# these at any time, which must not fail the build.
+available() {
+	if [ "$REDLATCH_SERVERS" = debian ] && ! REDLATCH_IMAGE=$1 redistest -- true; then
+		left_out+=("the tests on $1, whose image cannot be built")
+		return 1
+	fi
 }
 
-# can_build IMAGE reports whether an optional image is available. Debian may withdraw the packages
-# for these at any time, which must not fail the build.
-can_build() {
-	redistest -images "$1" && return
-	skipped+=("the tests on $1, whose image cannot be built")
-	return 1
+choose_servers() {
+	if [ -z "${REDLATCH_SERVERS-}" ]; then
+		REDLATCH_SERVERS=$(scripts/servers.sh)
+		export REDLATCH_SERVERS
+		unset CI # which forbids skipping tests; a CI job names the servers that it requires
+	fi
+	echo "Testing with REDLATCH_SERVERS=$REDLATCH_SERVERS."
+	if [ "$REDLATCH_SERVERS" = miniredis ]; then
+		left_out+=("every test that needs a real server; install Docker or redis-server to run them")
+	fi
 }
 
 [ $# -gt 0 ] || fail "name at least one suite"
-skipped=()
+left_out=()
+[ "$*" = "style unit" ] || choose_servers
 for suite; do
 	declare -F "suite_${suite//-/_}" >/dev/null || fail "there is no suite \"$suite\""
 	"suite_${suite//-/_}"
 done
 
-[ ${#skipped[@]} = 0 ] || printf 'Skipped %s.\n' "${skipped[@]}"
+[ ${#left_out[@]} = 0 ] || printf 'LEFT OUT: %s.\n' "${left_out[@]}"
 summarize_steps

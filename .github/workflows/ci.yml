@@ -9,7 +9,7 @@ permissions:
   contents: read
 
 env:
-  REDLATCH_REQUIRED: containers
+  REDLATCH_SERVERS: containers # the official images; a test that cannot run fails instead of being left out
 
 jobs:
   lint:
@@ -33,13 +33,7 @@ jobs:
         run: |
           sudo apt-get update
           sudo apt-get install --no-install-recommends redis-server nutcracker postgresql prometheus \
-            mariadb-server-core mariadb-client-core
-      - name: Use the official images instead of building our own
-        run: |
-          for image in redis:6.0 redis:7.0 redis:8.0 valkey/valkey:8.1 valkey/valkey:9; do
-            docker pull --quiet "$image"
-            docker tag "$image" "redlatch/${image#*/}"
-          done
+            mariadb-server-core mariadb-client-core docker-registry lua5.4 luajit
 
       - uses: actions/setup-go@v5
         with:

@@ -1,0 +1,31 @@
+version: 2
+
+updates:
+  - package-ecosystem: github-actions
+    directory: /
+    schedule:
+      interval: monthly
+    groups:
+      actions:
+        patterns: ['*']
+
+  # The adapters are left out because each requires the oldest client that it supports. The newest clients
+  # that we test are in /tests. The root module has no dependencies.
+  - package-ecosystem: gomod
+    directories:
+      - /cmd/redlatch
+      - /conformance/redistest
+      - /contrib/*
+      - /examples
+      - /examples/fences
+      - /redlatchtest
+      - /tests
+      - /tests/bench
+      - /tests/sim/server
+    schedule:
+      interval: monthly
+    ignore:
+      - dependency-name: github.com/redlatch/* # scripts/release.sh sets these versions
+    groups:
+      modules: # one pull request, because the modules require each other through replace directives
+        patterns: ['*']
