@@ -204,10 +204,17 @@ func TestDeadConnectionsFailNoCall(t *testing.T) {
 				p := w.newProcessOn(adapt, redlatch.Options{})
 				w.wantFree(p.mutex())
 				for _, callers := range []int{1, 20} {
+					limit := tt.limit
+					if callers > 1 {
+						// The scheduler may split the callers into batches. If the last batch is the one that is lost,
+						// the replies to the others postpone its first resend by one timeout.
+						limit += tuning.MinRetransmissionTimeout
+					}
+
 					p.inject("acquire", tt.dead, tt.fault)
 					var leases []*redlatch.Lease
 					took := timed(func() { leases = w.lockEach(p, numberedNames("lock-", callers)) })
-					wantBetween(w, "the time to lock", took, 0, tt.limit)
+					wantBetween(w, "the time to lock", took, 0, limit)
 
 					p.inject("extend", tt.dead, tt.fault)
 					time.Sleep(2 * expiry)
