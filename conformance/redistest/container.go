@@ -144,7 +144,8 @@ func (c *container) create(ctx context.Context) error {
 	_, err := testcontainers.GenericContainer(ctx,
 		testcontainers.GenericContainerRequest{ContainerRequest: req, Started: true})
 	if err != nil {
-		return fmt.Errorf("image %s: %w", req.Image, err)
+		return fmt.Errorf("image %s: %w\nIf it cannot be pulled, set REDLATCH_IMAGE to a copy in your own registry, "+
+			"or REDLATCH_SERVERS=process to use an installed redis-server", req.Image, err)
 	}
 	return nil
 }
