@@ -27,10 +27,11 @@ func (a *Acquisition) StoreToken(token int64) <-chan Reply {
 	return a.Extend(a.ctx, ExtendRequest{ttl: a.resource.timing.ttl, token: token})
 }
 
-// Extend renews the lock on each node that still has it.
+// Extend renews the lock on each node that still has it. Depending on req, it may instead shorten the TTL, or only
+// check that the lock is held.
 //
-// A node that fails may be retried, and sends no reply if ctx ends meanwhile. The caller must end ctx when it has
-// seen enough replies.
+// ctx bounds the retries, not the first request. A node that fails may be retried, and sends no reply if ctx ends
+// meanwhile. The caller must end ctx when it has seen enough replies.
 func (a *Acquisition) Extend(ctx context.Context, req ExtendRequest) <-chan Reply {
 	a.mu.Lock()
 	a.longestTTL = max(a.longestTTL, req.ttl)
@@ -41,7 +42,8 @@ func (a *Acquisition) Extend(ctx context.Context, req ExtendRequest) <-chan Repl
 
 	call := a.newExtendCall(req)
 	if req.isAutomatic {
-		// The lease is at risk once half its remaining time has passed, unless other nodes have confirmed it.
+		// The lease is at risk once half its remaining time has passed, unless other nodes have confirmed it,
+		// in which case the caller has ended ctx.
 		halfway := time.Now().Add(time.Until(req.retryUntil) / 2)
 		call.IsUrgent = func() bool { return ctx.Err() == nil && time.Now().After(halfway) }
 		call.Deadline = req.retryUntil
@@ -77,7 +79,8 @@ func (a *Acquisition) newExtendCall(req ExtendRequest) transport.Call {
 	return call
 }
 
-// heldKeys returns the keys that exist for as long as the lock is held; see lua/held.lua.
+// heldKeys returns the keys that exist for as long as the lock is held; see lua/held.lua. They are holdersKey and,
+// if the lock has any state, stateKey and the kind's extra key.
 func (r *Resource) heldKeys() []string {
 	hasState := r.spec.Fenced || r.timing.isFixed() || r.engine.opts.RestartGuard != 0 || r.spec.ExtraKey != ""
 	if !hasState {
@@ -118,8 +121,10 @@ func (e *extension) completed(r transport.Result) {
 		a.Emit(observe.ExtensionFailed, reply)
 	}
 
-	isLatestCall := e.request.version != 0 && e.retryCtx.Err() == nil
-	if reply.Status == OK && isLatestCall {
+	// Once the caller has stopped waiting, it may have called Lease.Extend again with a shorter TTL, which a late
+	// reply must not undo.
+	setsFixedTTL, isAwaited := e.request.version != 0, e.retryCtx.Err() == nil
+	if reply.Status == OK && setsFixedTTL && isAwaited {
 		a.lengthenFixedTTL(reply.SentAt.Monotonic.Add(e.request.ttl))
 	}
 
