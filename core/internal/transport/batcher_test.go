@@ -115,7 +115,7 @@ func TestHungServerDelaysOnlyItsOwnKeys(t *testing.T) {
 	fake.Run(t, func(t *testing.T) {
 		server := fake.NewNode()
 		node := newNode(t, nil, shardedNode{server})
-		occupyAllSlots(t, node, server, fake.Hang)
+		occupyAllSlots(t, node, server, fake.Hang) // with the key "slow", so server "s" hangs
 
 		server.On("work", fake.OK)
 		want.Equal(t, "done on the hung server", sendMany(t, node, "same", 1)[0].isDone(), false)
