@@ -5,7 +5,7 @@
 local function acquireIdle()
   local holdersKey, stateKey, queueKey, tombstonesKey = KEYS[1], KEYS[2], KEYS[3], KEYS[5]
   local id, ttl, stateTTL, tokensWanted, proposedToken, guard = ARGV[1], ARGV[3], ARGV[4], ARGV[5], ARGV[7], ARGV[9]
-  if tokensWanted ~= '1' or guard then return nil end
+  if tokensWanted ~= '1' or guard then return nil end -- the client omits trailing arguments that are 0
 
   -- The only key that may exist is stateKey, with the token of an earlier holder.
   local existingKeys = redis.call('EXISTS', holdersKey, stateKey, queueKey, tombstonesKey)
@@ -22,7 +22,7 @@ local function acquireIdle()
   local now = tonumber(time[1]) * 1000000 + tonumber(time[2])
   local token = proposedToken and tonumber(proposedToken) or now
 
-  local MAX_PROPOSAL_SKEW = 1000000
+  local MAX_PROPOSAL_SKEW = 1000000 -- as in core/engine/lua/prelude.lua, which has not run yet
   local isPlausible = math.abs(token - now) < MAX_PROPOSAL_SKEW
   local isRising = not lastToken or (lastToken >= 0 and lastToken < token)
   if not (isPlausible and isRising) then return nil end

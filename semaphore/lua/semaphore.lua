@@ -4,6 +4,9 @@
 --
 -- The set has one member per permit, the layout of DistributedLock.Redis. A holder's first permit is
 -- its name, and the others are "#2:<name>", "#3:<name>" and so on.
+--
+-- The functions that are declared without "local" are not globals. They replace the locals of holderset.lua and
+-- prelude.lua that have the same names.
 
 -- A sorted set of the holders, scored by slot. No two holders have the same slot.
 local slotsKey = KEYS[#KEYS]
