@@ -149,6 +149,17 @@ func TestLockAllTakesOpaqueWrappersOneByOne(t *testing.T) {
 	})
 }
 
+func TestLockAllOrdersAWrappedLockLikeTheLockItself(t *testing.T) {
+	fake.Run(t, func(t *testing.T) {
+		locks := newProvider(t, fake.NewMutexNode())
+		a, b := locks.Mutex("a"), locks.Mutex("b")
+		fake.Lock(t, a)
+
+		fake.Go(t.Context(), lockAll(opaqueLocker{b}, a))
+		want.Equal(t, "b is free while LockAll waits for a", isFree(t, b), true)
+	})
+}
+
 func TestLockAllDoesNotTryALockWithAMinimumHoldEarly(t *testing.T) {
 	fake.Run(t, func(t *testing.T) {
 		node := fake.NewMutexNode()
@@ -187,6 +198,7 @@ func TestLockAllRejectsAmbiguousLists(t *testing.T) {
 		"reading and writing at once": {locks.RWMutex("m"), locks.RWMutex("m").RLocker()},
 		`"m", but are not known`:      {locks.Mutex("m"), others.Mutex("m")},
 		`"o", but are not known`:      {opaqueLocker{locks.Mutex("o")}, opaqueLocker{locks.Mutex("o")}},
+		`"w", but are not known`:      {locks.Mutex("w"), opaqueLocker{locks.Mutex("w")}},
 	} {
 		_, err := redlatch.LockAll(t.Context(), lockers...)
 		want.ErrorIs(t, err, redlatch.ErrInvalid)
