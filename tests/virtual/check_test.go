@@ -3,6 +3,7 @@ package virtual_test
 // These tests are about the checks by which a holder learns that the nodes have lost its lock.
 
 import (
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -107,5 +108,23 @@ func TestChecksDoNotWaitForReplicas(t *testing.T) {
 		time.Sleep(5 * time.Second)
 		wantEqual(w, "checks", p.calls("check"), 5)
 		wantEqual(w, "waits, including that of the grant", primaries[0].waits.Load(), 1)
+	})
+}
+
+func TestChecksTakeFewConnectionsFromAStalledServer(t *testing.T) {
+	runAdapters(t, 1, func(w *world, adapt adapter) {
+		p := w.newProcessOn(adapt, redlatch.Options{})
+		w.lockEach(p, numberedNames("lock-", 100))
+
+		var inUse atomic.Int64
+		p.inject("check", always, func(b batch) ([]any, error) {
+			inUse.Add(1)
+			defer inUse.Add(-1)
+			return b.send()
+		})
+		w.nodes[0].Pause()
+		defer w.nodes[0].Resume()
+		time.Sleep(timeout)
+		wantBetween(w, "connections in use", inUse.Load(), 1, tuning.MaxBatchesInFlight)
 	})
 }
