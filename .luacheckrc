@@ -10,7 +10,7 @@ local shared = {
   'holdersKey', 'stateKey', 'queueKey', 'waitersKey', 'tombstonesKey', 'id', 'onGrant',
   'now', 'nowMillis', 'integer', 'keepKey',
   'REFUSED', 'OK', 'QUEUED', 'REVOKED', 'UNFINISHED',
-  'RESERVED_FOR', 'REVOKED_FROM', 'RELEASED_BY', 'MAX_PROPOSAL_SKEW',
+  'RESERVED_FOR', 'REVOKED_FROM', 'RELEASED_BY', 'VERSION_OF', 'MAX_PROPOSAL_SKEW',
   'requirePrimary',
   -- core/engine/lua/held.lua
   'keepState',

@@ -174,6 +174,19 @@ func TestLateCopyOfAnOlderExtendChangesNothing(t *testing.T) {
 	})
 }
 
+func TestLateCopyOfTheAcquireDoesNotUndoAnExtend(t *testing.T) {
+	runAllKinds(t, func(w *world, k kind) {
+		p := w.newProcess()
+		lease, stray := w.lockWithStrayCopy(p, w.withTTL(k.lock(p), time.Minute))
+		w.mustSucceed(lease.Extend(w.ctx, 5*time.Second))
+		time.Sleep(fewRoundTrips)
+
+		w.replay(stray)
+		wantBetween(w, "the TTL", w.holderTTL(k), 5*time.Second-2*fewRoundTrips, 5*time.Second)
+		w.wantLive(lease)
+	})
+}
+
 func TestEveryConcurrentExtendMovesTheDeadline(t *testing.T) {
 	runAllKinds(t, func(w *world, k kind) {
 		p := w.newProcess()
@@ -224,5 +237,17 @@ func TestRenewDoesNotBelieveANodeThatHasJustBecomeAnEmptyReplica(t *testing.T) {
 			w.startTrouble(sim.NodeDemoted)
 		}))
 		w.wantError(errorOf(p.owned().Renew(w.ctx, "alice", time.Minute)), errNode)
+	})
+}
+
+func TestStaleReplicaCannotSayWhoOwnsTheLock(t *testing.T) {
+	run(t, 1, func(w *world) {
+		p := w.newProcess()
+		w.own(p, "bob", time.Minute)
+		w.startTrouble(sim.NodeDemoted) // on the new primary, the lock may have passed to alice
+
+		w.wantError(errorOf(p.owned().Get(w.ctx)), errNode)
+		w.wantError(errorOf(p.owned().Renew(w.ctx, "alice", time.Minute)), errNode)
+		w.wantError(p.owned().Release(w.ctx, "alice"), errNode)
 	})
 }

@@ -60,7 +60,9 @@ local function takeLock()
     replace(RESERVED_FOR .. id, id, ttl)
     openQueue().announceExpiry()
   elseif holds(id) then
-    replace(id, id, math.max(ttl, timeLeft(id)))
+    -- Once the holder has set its TTL (see setttl.lua), this is a late copy, which must not change it.
+    local holderHasSetTTL = redis.call('HGET', stateKey, VERSION_OF .. id)
+    if not holderHasSetTTL then replace(id, id, math.max(ttl, timeLeft(id))) end
   elseif redis.call('EXISTS', queueKey) == 0 and hasRoomFor(mode) then
     admit(id, mode, ttl)
   else

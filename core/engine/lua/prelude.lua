@@ -36,6 +36,9 @@ local RESERVED_FOR = 'reserved:' -- a waiter whose turn has come, until it claim
 local REVOKED_FROM = 'revoked:'  -- a holder that an operator has revoked, until it releases
 local RELEASED_BY = 'released:'  -- a former holder, until its minimum hold time is over
 
+-- The prefix of the field of stateKey that has a holder's latest version; see setttl.lua.
+local VERSION_OF = 'version:'
+
 -- A fencing token that a client proposes is ignored if it differs from the server's clock by more
 -- microseconds than this.
 local MAX_PROPOSAL_SKEW = 1000000

@@ -12,8 +12,6 @@ local ttl, stateTTL, token, version = tonumber(ARGV[2]), tonumber(ARGV[3]), tonu
 -- version, so that no delayed request up to that version can shorten the TTL either.
 local mayShorten = ARGV[6] == '1'
 
-local VERSION_OF = 'version:'
-
 -- Removes the versions of some holders that are gone. Each call continues where the last one stopped, and examines
 -- about ten fields, or all of a small hash.
 local function pruneVersions()
