@@ -278,6 +278,34 @@ func TestLockIsFreeWhenDoReturnsAfterItsContextHasEnded(t *testing.T) {
 	})
 }
 
+func TestOwnedLockIsReleasedAfterItsContextHasEnded(t *testing.T) {
+	run(t, 3, func(w *world) {
+		p := w.newProcess()
+		w.own(p, "alice", time.Minute)
+		w.mustSucceed(p.owned().Release(w.canceled(), "alice"))
+		p.kill()
+		w.wantFree(w.newProcess().mutex())
+	})
+}
+
+func TestOwnedReleaseWaitsForStalledNodesOnlyUntilItsContextEnds(t *testing.T) {
+	run(t, 3, func(w *world) {
+		p := w.newProcess()
+		w.own(p, "alice", time.Minute)
+		w.eachNode((*node).Pause)
+		defer w.eachNode((*node).Resume)
+
+		var err error
+		took := timed(func() { err = p.owned().Release(w.canceled(), "alice") })
+		w.wantError(err, context.Canceled, errNode, redlatch.ErrTimeout)
+		wantBetween(w, "the time with an ended context", took, tuning.SchedulingGrace, 2*tuning.SchedulingGrace)
+
+		took = timed(func() { err = p.owned().Release(w.withTimeout(time.Second), "alice") })
+		w.wantError(err, context.DeadlineExceeded, errNode, redlatch.ErrTimeout)
+		wantEqual(w, "the time with a deadline", took, time.Second)
+	})
+}
+
 func TestReleaseWithAnEndedContextDoesNotWaitForStalledNodes(t *testing.T) {
 	runAllKinds(t, func(w *world, k kind) {
 		lease := w.lock(k.lock(w.newProcess()))
