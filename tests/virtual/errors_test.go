@@ -147,6 +147,17 @@ func TestInterruptedCallBlamesOnlySilentNodes(t *testing.T) {
 	})
 }
 
+func TestCallThatIsCanceledInFlightBlamesNoHealthyNode(t *testing.T) {
+	runAllKinds(t, func(w *world, k kind) {
+		p := w.newProcess()
+		ctx, cancel := context.WithCancel(w.ctx)
+		p.inject("acquire", once, delayReply(20*ms))
+		time.AfterFunc(10*ms, cancel)
+		_, err := k.lock(p).Lock(ctx)
+		w.wantError(err, context.Canceled)
+	})
+}
+
 func TestPermissionErrorNamesTheCommandAndTheKeys(t *testing.T) {
 	run(t, 1, func(w *world) {
 		p := w.newProcess()

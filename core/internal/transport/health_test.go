@@ -70,21 +70,20 @@ func TestRefusalOfAnOptionalScriptSaysNothingAboutTheNode(t *testing.T) {
 		optional := newCall(t, "key")
 		optional.Script = transport.NewOptionalScript("-- extra.lua: is not needed.")
 		want.NoError(t, callErr(t, node))
-		before := fake.Start.Add(-ms)
 
 		server.On("extra", fake.Error("NOPERM denied"), fake.Loading, fake.Error("NOPERM denied"))
 		want.ErrorContains(t, start(node, optional).wait().Err, "NOPERM")
-		want.NoError(t, node.FailureSince(before))
+		want.NoError(t, node.LatestFailure())
 
 		// A transient failure counts, and the next refusal does not end it.
 		for range 2 {
 			start(node, optional).wait()
-			want.ErrorContains(t, node.FailureSince(before), "LOADING")
+			want.ErrorContains(t, node.LatestFailure(), "LOADING")
 		}
 
 		server.On("work", fake.Error("NOPERM denied"))
 		call(t, node)
-		want.ErrorContains(t, node.FailureSince(before), "NOPERM")
+		want.ErrorContains(t, node.LatestFailure(), "NOPERM")
 	})
 }
 
