@@ -25,5 +25,5 @@
 //   - If you set TestOnBorrow, dial with DialReadTimeout. Otherwise TestOnBorrow waits forever on a
 //     dropped connection.
 //   - If you set MaxActive, allow at least four connections. A retry needs a free connection while the
-//     earlier attempts are still waiting.
+//     earlier attempts are still waiting. Set Wait too, or a call that finds none is delayed by 200 ms or more.
 package redigo
