@@ -4,6 +4,7 @@ package chaos_test
 
 import (
 	"cmp"
+	"encoding/json"
 	"flag"
 	"fmt"
 	"maps"
@@ -41,9 +42,18 @@ func TestMain(m *testing.M) {
 		os.Exit(leaks.Check(m.Run()))
 	}
 
-	if err := runWorker(encodedTask); err != nil {
+	var t task
+	err := json.Unmarshal([]byte(encodedTask), &t)
+	if err == nil {
+		err = runWorker(t)
+	}
+	if err != nil {
 		fmt.Fprintln(os.Stderr, err)
 		os.Exit(1)
+	}
+
+	if t.FailsOver {
+		os.Exit(leaks.Check(0, leaks.ReplacedConnections()...))
 	}
 	os.Exit(leaks.Check(0))
 }

@@ -25,23 +25,19 @@ const taskVariable = "REDLATCH_CHAOS_TASK"
 
 // A task describes a worker process.
 type task struct {
-	Name     string // unique in the round
-	Seed     uint64
-	Client   string // see package adapter
-	Tuned    bool
-	Minimal  bool // the second provider gets only the two methods of a Scripter
-	Nodes    []adapter.Node
-	Settings settings
-	Phase    workload.Phase // the first
+	Name      string // unique in the round
+	Seed      uint64
+	Client    string // see package adapter
+	Tuned     bool
+	Minimal   bool // the second provider gets only the two methods of a Scripter
+	FailsOver bool // the node is a Sentinel deployment or a Cluster
+	Nodes     []adapter.Node
+	Settings  settings
+	Phase     workload.Phase // the first
 }
 
 // runWorker is the main function of a worker process. It has two providers, which pass owned locks between them.
-func runWorker(encodedTask string) error {
-	var t task
-	if err := json.Unmarshal([]byte(encodedTask), &t); err != nil {
-		return err
-	}
-
+func runWorker(t task) error {
 	var mu sync.Mutex
 	output := json.NewEncoder(os.Stdout)
 	load := workload.New(t.Settings.config(), t.Phase, func(e workload.Event) {

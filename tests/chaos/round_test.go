@@ -136,7 +136,7 @@ func (r *round) startProcesses() {
 		p := &process{ledger: &r.ledger}
 		p.task = task{Client: client, Seed: r.rng.Uint64(), Settings: r.settings, Phase: longHolds}
 		if r.node != nil {
-			p.task.Nodes = []adapter.Node{*r.node}
+			p.task.Nodes, p.task.FailsOver = []adapter.Node{*r.node}, true
 		} else {
 			p.task.Nodes, p.task.Minimal = r.startProxies(), r.rng.IntN(2) == 0
 		}
