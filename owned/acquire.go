@@ -62,7 +62,7 @@ func (l *Lock) awaitTurn(ctx context.Context, owner string, ttl time.Duration) (
 
 // readHolder implements [engine.Spec].ReadHolder.
 func readHolder(ctx context.Context, r *engine.Resource) error {
-	s, err := (&Lock{r}).read(ctx, func(*snapshot) bool { return false })
+	s, err := (&Lock{r}).read(ctx, "", func(*snapshot) bool { return false })
 	if err != nil {
 		return nil // the next poll reads again
 	}
@@ -110,7 +110,7 @@ func (l *Lock) TryAcquire(ctx context.Context, owner string, ttl time.Duration, 
 		// Find out who holds the lock. If the holder has left since, or has not stored its record yet, try again.
 		// If the nodes disagree, another attempt is usually quicker than waiting for a node that may be hung.
 		isLastAttempt := attempt == tuning.SplitVoteRetries
-		s, err := l.read(ctx, func(*snapshot) bool { return !isLastAttempt })
+		s, err := l.read(ctx, "", func(*snapshot) bool { return !isLastAttempt })
 		if err != nil {
 			return Record{}, err
 		}

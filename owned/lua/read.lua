@@ -3,15 +3,18 @@
 -- Replies {ID, ms left, owner, data, token, version}. The ID is empty if the mutex is free, and the owner is
 -- empty if the holder has no record.
 
--- A replica may be empty or name an earlier owner, so it must fail with READONLY whatever it has. The field
--- does not exist; requirePrimary would make each read of a held lock a write that is replicated and persisted.
-redis.call('HDEL', recordKey, 'none')
+local expectedOwner = ARGV[1] -- empty if the caller only wants to know, which it may do on a replica
 
 local holder = redis.call('GET', holdersKey)
-if not holder then return {'', 0, '', '', 0, 0} end
+if not holder then
+  requirePrimary()
+  return {'', 0, '', '', 0, 0}
+end
 
 local record = redis.call('HMGET', recordKey, 'id', 'owner', 'data', 'token', 'version')
-if not record[1] or (holder ~= record[1] and holder ~= REVOKED_FROM .. record[1]) then
-  return {holder, timeLeft(holder), '', '', 0, 0}
-end
-return {record[1], timeLeft(holder), record[2], record[3], tonumber(record[4]), tonumber(record[5])}
+local hasRecord = record[1] and (holder == record[1] or holder == REVOKED_FROM .. record[1])
+local owner = hasRecord and record[2] or ''
+if expectedOwner ~= '' and expectedOwner ~= owner then requirePrimary() end
+
+if not hasRecord then return {holder, timeLeft(holder), '', '', 0, 0} end
+return {record[1], timeLeft(holder), owner, record[3], tonumber(record[4]), tonumber(record[5])}

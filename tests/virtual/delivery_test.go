@@ -282,9 +282,11 @@ func TestOwnedLockIsReleasedAfterItsContextHasEnded(t *testing.T) {
 	run(t, 3, func(w *world) {
 		p := w.newProcess()
 		w.own(p, "alice", time.Minute)
+		w.nodes[2].Pause()
+		defer w.nodes[2].Resume()
+
 		w.mustSucceed(p.owned().Release(w.canceled(), "alice"))
-		p.kill()
-		w.wantFree(w.newProcess().mutex())
+		wantEqual(w, "the healthy nodes have the lock", w.nodes[0].exists("m") || w.nodes[1].exists("m"), false)
 	})
 }
 

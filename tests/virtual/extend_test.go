@@ -240,13 +240,13 @@ func TestRenewDoesNotBelieveANodeThatHasJustBecomeAnEmptyReplica(t *testing.T) {
 	})
 }
 
-func TestStaleReplicaCannotSayWhoOwnsTheLock(t *testing.T) {
+func TestStaleReplicaCannotSayThatTheLockHasAnotherOwner(t *testing.T) {
 	run(t, 1, func(w *world) {
 		p := w.newProcess()
-		w.own(p, "bob", time.Minute)
+		record := w.own(p, "bob", time.Minute)
 		w.startTrouble(sim.NodeDemoted) // on the new primary, the lock may have passed to alice
 
-		w.wantError(errorOf(p.owned().Get(w.ctx)), errNode)
+		w.wantOwner(record) // "redlatch ls" must work on a replica, and for a user that may only read
 		w.wantError(errorOf(p.owned().Renew(w.ctx, "alice", time.Minute)), errNode)
 		w.wantError(p.owned().Release(w.ctx, "alice"), errNode)
 	})
