@@ -111,7 +111,7 @@ func TestChecksDoNotWaitForReplicas(t *testing.T) {
 	})
 }
 
-func TestChecksTakeFewConnectionsFromAStalledServer(t *testing.T) {
+func TestChecksDoNotPileUpOnAStalledServer(t *testing.T) {
 	runAdapters(t, 1, func(w *world, adapt adapter) {
 		p := w.newProcessOn(adapt, redlatch.Options{})
 		w.lockEach(p, numberedNames("lock-", 100))
@@ -125,6 +125,6 @@ func TestChecksTakeFewConnectionsFromAStalledServer(t *testing.T) {
 		w.nodes[0].Pause()
 		defer w.nodes[0].Resume()
 		time.Sleep(timeout)
-		wantBetween(w, "connections in use", inUse.Load(), 1, tuning.MaxBatchesInFlight)
+		wantBetween(w, "connections in use", inUse.Load(), 1, tuning.MaxChecksPerInterval)
 	})
 }
