@@ -158,6 +158,17 @@ func TestCallThatIsCanceledInFlightBlamesNoHealthyNode(t *testing.T) {
 	})
 }
 
+func TestShortLeaseBlamesAHungNode(t *testing.T) {
+	run(t, 1, func(w *world) {
+		lease := w.lock(w.newProcessWith(redlatch.Options{Expiry: 150 * ms}).mutex())
+		w.nodes[0].Pause()
+		defer w.nodes[0].Resume()
+
+		w.awaitEnd(lease)
+		w.wantError(context.Cause(lease.Context()), redlatch.ErrLost, errNode, redlatch.ErrTimeout)
+	})
+}
+
 func TestPermissionErrorNamesTheCommandAndTheKeys(t *testing.T) {
 	run(t, 1, func(w *world) {
 		p := w.newProcess()
