@@ -282,3 +282,19 @@ func TestDelayedWaiterDoesNotRestoreAnOldToken(t *testing.T) {
 		w.wantHeldWithoutOwner()
 	})
 }
+
+func TestReservationThatAnOwnerNoLongerNeedsPassesToTheNextWaiter(t *testing.T) {
+	run(t, 3, func(w *world) {
+		p := w.newProcess()
+		lease := w.lock(w.newProcess().mutex())
+		alice := w.waitAs(p, "alice")
+		w.waitAs(w.newProcess(), "bob")
+
+		// Alice claims the lock on the other two nodes. Her commit is the first that this one hears from her.
+		p.conns[2].inject("acquire", always, failWith(errRefused))
+		w.release(lease)
+		alice.acquired(2 * fewRoundTrips)
+		time.Sleep(ms)
+		wantEqual(w, "waiters that are still queued there", len(w.nodes[2].queue(mutex)), 0)
+	})
+}

@@ -67,3 +67,18 @@ func TestCallTimesOutInAProcessThatKeepsPausing(t *testing.T) {
 		want.Equal(t, "time taken", fake.Now(), 6*time.Second)
 	})
 }
+
+func TestPausesAddAtMostOneTimeoutToACallWithItsOwnDeadline(t *testing.T) {
+	fake.Run(t, func(t *testing.T) {
+		server := fake.NewNode()
+		server.On("work", fake.Hang)
+		for i := range 10 {
+			pauseAfter(time.Duration(i)*time.Second+ms, server)
+		}
+
+		c := newCall(t, "key")
+		c.Deadline = time.Now().Add(10 * time.Second)
+		want.ErrorIs(t, start(newNode(t, nil, server), c).wait().Err, core.ErrTimeout)
+		want.Equal(t, "time taken", fake.Now(), 13*time.Second)
+	})
+}
