@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"reflect"
+	"regexp"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -92,17 +93,30 @@ func (s *Scripter) PipelineAndWait(
 }
 
 // doDedicated sends cmds on a connection of their own. If it leads to a replica, it is closed, so that a later
-// call connects to the new primary.
+// call connects to the new primary. It is also closed if the client might panic on taking it back.
 func (s *Scripter) doDedicated(ctx context.Context, cmds []rueidis.Completed) []rueidis.RedisResult {
 	conn, release := s.client.Dedicate()
 	defer release()
 
 	results := conn.DoMulti(ctx, cmds...)
-	if slices.ContainsFunc(results, isReadOnly) {
+	if slices.ContainsFunc(results, isReadOnly) || slices.ContainsFunc(results, mayRefuseCleanup) {
 		conn.Close()
 	}
 	return results
 }
+
+// mayRefuseCleanup reports whether result comes from a server that may refuse UNSUBSCRIBE or PING. The client can
+// send those when a connection returns to its pool, and then panics with "protocol bug" if they are refused.
+func mayRefuseCleanup(result rueidis.RedisResult) bool {
+	if result.NonRedisError() != nil {
+		return true // a server is silent before it starts to reply BUSY
+	}
+	err := result.Error()
+	return err != nil && refusesPing.MatchString(err.Error())
+}
+
+// Redis 6 wraps MISCONF in a script error.
+var refusesPing = regexp.MustCompile(`(^|-)(BUSY|MISCONF|MASTERDOWN) `)
 
 // isReadOnly reports whether result is a replica's refusal to write. Redis 6 wraps it in a script error.
 func isReadOnly(result rueidis.RedisResult) bool {

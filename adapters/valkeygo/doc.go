@@ -40,6 +40,8 @@
 // each call that waits for replicas is its own batch, and does not follow redirects: just after a failover or a
 // slot migration it fails with a temporary error, until the client has reloaded its slot map.
 //
-// Do not set AlwaysPipelining. The client then sends a PING whenever such a connection returns to the pool, and
-// panics with "protocol bug" if the server refuses it, as one whose disk is full does.
+// When such a connection returns to the pool, the client may send commands of its own, and panics with "protocol bug"
+// if the server refuses them. So after BUSY, MISCONF or a timeout, the adapter closes the connection instead. The
+// client can still panic if the server starts refusing between a reply and those commands. AlwaysPipelining makes
+// that more likely, because the client then always sends them.
 package valkeygo
