@@ -102,9 +102,10 @@ func (t *trial) inject(ctx context.Context) error {
 	case paused:
 		return t.holder.cmd.Process.Signal(syscall.SIGSTOP)
 	case partitioned:
-		t.link.Stall(proxy.Both)
+		// If a request is in flight just now, its reply may be the only traffic that is left to stall.
 		before := t.link.Stats()
-		return t.link.Await(ctx, func(s proxy.Stats) bool { return s.Requests > before.Requests })
+		t.link.Stall(proxy.Both)
+		return t.link.Await(ctx, func(s proxy.Stats) bool { return s.Requests+s.Replies > before.Requests+before.Replies })
 	case keyLost:
 		return expect(ctx, t.server.Addr(), "1", "DEL", t.key())
 	case restartedEmpty:
