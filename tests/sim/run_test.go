@@ -191,7 +191,8 @@ func (r *run) checkNodes() {
 	// A node keeps a token from a faster clock until its own clock has caught up.
 	drift := time.Duration(2 * maxDrift * float64(time.Since(r.start)))
 	maxClockLead := 2*r.cluster.ClockSkew + r.maxSetBack() + drift
-	time.Sleep(2*maxClockLead + r.workload.MaxKeyTTL(workload.StateKey) + r.workload.MaxKeyTTL(workload.MarkKey))
+	longestTTL := max(r.workload.MaxKeyTTL(workload.StateKey), r.workload.MaxKeyTTL(workload.TombstonesKey))
+	time.Sleep(2*maxClockLead + longestTTL + r.workload.MaxKeyTTL(workload.MarkKey))
 	for _, node := range r.network.Nodes {
 		if keys := node.Keys(); len(keys) > 0 && r.broken != clockSetBack {
 			r.violated(workload.RuleLeftovers, "%v has keys that did not expire: %q", node, keys)
