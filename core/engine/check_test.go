@@ -102,7 +102,8 @@ func TestHungNodeGetsOneCheckAtATimeAndDelaysNoOther(t *testing.T) {
 	fake.Run(t, func(t *testing.T) {
 		nodes := fake.NewNodes(3)
 		nodes[0].On("check", fake.Hang)
-		lease := fake.Lock(t, newMutex(t, &core.Options{Timeout: 2500 * ms}, nodes[0], nodes[1], nodes[2]))
+		unbatched := struct{ core.Scripter }{nodes[0]} // a batcher would hold back further checks by itself
+		lease := fake.Lock(t, newMutex[core.Scripter](t, &core.Options{Timeout: 2500 * ms}, unbatched, nodes[1], nodes[2]))
 		fake.Sleep(5500 * ms)
 
 		want.Equal(t, "checks of the hung node", nodes[0].Millis("check"), []int{1000, 4000})

@@ -609,7 +609,14 @@ func TestDeadWaitersThatCouldNotBeNotifiedAreSkipped(t *testing.T) {
 
 func TestWaiterThatCannotUseItsGrantLetsOthersThrough(t *testing.T) {
 	const ttl = 2 * time.Second
-	faults := map[string]fault{"slow replies": delayReply(ttl/2 + 100*ms), "lost replies": dropReply}
+	faults := map[string]fault{
+		"slow replies": delayReply(ttl/2 + 100*ms),
+		"lost replies": dropReply,
+		"broken connections": func(b batch) ([]any, error) {
+			_, _ = b.send()
+			return nil, errBroken
+		},
+	}
 
 	for name, f := range faults {
 		t.Run(name, func(t *testing.T) {

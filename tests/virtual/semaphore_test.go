@@ -305,6 +305,20 @@ func TestTokensOfPermitsRise(t *testing.T) {
 	}
 }
 
+// The process has only three entries in the nodes' queue, so the last two callers join it later.
+func TestCallersThatWaitWithinTheProcessKeepTheirOrder(t *testing.T) {
+	run(t, 1, func(w *world) {
+		lease, p := w.lock(w.newProcess().permits(3, 3)), w.newProcessWith(rarelyPolls)
+		var queue []*waiter
+		for _, weight := range []int{2, 2, 2, 3, 2} {
+			queue = append(queue, w.wait(p.permits(weight, 3)))
+		}
+
+		w.release(lease)
+		w.wantServedInOrder(queue, fewRoundTrips)
+	})
+}
+
 func TestCallersWithDifferentWeightsAreServedInOrder(t *testing.T) {
 	run(t, 1, func(w *world) {
 		lease, p := w.lock(w.newProcess().permits(10, 10)), w.newProcessWith(rarelyPolls)
