@@ -79,18 +79,26 @@ func testCanceledInFlight(e *env) {
 
 func testLostReply(e *env) {
 	us, them := e.newProxiedProcess(redlatch.Options{}), e.newProcess(redlatch.Options{})
+
+	// A lock needs only a majority, so any one node may be left out.
+	dropped := func() (total int) {
+		us.onEachProxy(func(p *proxy.Proxy) { total += p.Stats().Dropped })
+		return total
+	}
+
 	for _, c := range e.conflicts(us, them) {
 		e.warmUp(c.ours)
-		before := us.stats().Dropped
 
+		before := dropped()
 		us.onEachProxy((*proxy.Proxy).DropReply)
 		lease := e.lock(c.ours)
-		e.waitFor("the reply to Lock to be dropped", func() bool { return us.stats().Dropped > before })
+		e.waitFor("the reply to Lock to be dropped", func() bool { return dropped() > before })
 		e.wantHeld(c.theirs)
 
+		before = dropped()
 		us.onEachProxy((*proxy.Proxy).DropReply)
 		e.releaseWithRetries(lease)
-		e.waitFor("the reply to Release to be dropped", func() bool { return us.stats().Dropped > before+1 })
+		e.waitFor("the reply to Release to be dropped", func() bool { return dropped() > before })
 		e.release(e.lock(c.theirs))
 		us.onEachProxy((*proxy.Proxy).Heal)
 	}
