@@ -175,8 +175,13 @@ func (l *lock) claim(req request) bool {
 	h, isHolder := l.holders[req.ID]
 	_, hasTurn := l.holders[reservedFor+req.ID]
 	switch {
+	case isHolder && h.version > 0: // the holder has set its TTL, which a late call leaves alone
 	case isHolder:
-		l.holders[req.ID] = h.keptFor(req.TTL, req)
+		renewed := h.keptFor(req.TTL, req)
+		if req.Overtaken { // the node may still have a version from before the ID was admitted again
+			renewed.earliestEnd = h.earliestEnd
+		}
+		l.holders[req.ID] = renewed
 	case hasTurn, len(l.queue) == 0 && l.hasRoomFor(req.Mode):
 		delete(l.holders, reservedFor+req.ID)
 		l.holders[req.ID] = newHolder(req.Mode, req.TTL, req)
