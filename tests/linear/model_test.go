@@ -221,6 +221,13 @@ func (l *lock) checkGrant(req request, got reply) bool {
 func (l *lock) extend(req request) (status int64) {
 	h, isHolder := l.holders[req.ID]
 	isOutdated := req.MayShorten && req.Version < h.version
+	if !isHolder {
+		// The write that makes a replica fail keeps the lock's key for at least another millisecond.
+		for name, other := range l.holders {
+			other.latestEnd = other.keptFor(time.Millisecond, req).latestEnd
+			l.holders[name] = other
+		}
+	}
 	if !isHolder || isOutdated {
 		return refused
 	}
