@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"maps"
 	"reflect"
-	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -23,7 +23,7 @@ type Scripter struct {
 
 	// sharedIsStale means that a standalone client's shared connection has led to a replica, as it does once the
 	// address has moved to a new primary. The client never replaces that connection, and the adapter cannot, so
-	// all later calls use dedicated ones.
+	// all later calls use the blocking pool.
 	sharedIsStale atomic.Bool
 }
 
@@ -64,23 +64,26 @@ func (s *Scripter) Pipeline(ctx context.Context, calls []core.Call) ([]any, erro
 		return nil, err
 	}
 	if s.sharedIsStale.Load() {
-		return s.decode(ctx, calls, s.doDedicated(ctx, s.commands(calls)))
+		build := func() []rueidis.Completed { return s.commands(calls, blocking) }
+		return s.decode(ctx, calls, s.doUnshared(ctx, build))
 	}
 
-	results := s.client.DoMulti(context.WithoutCancel(ctx), s.commands(calls)...)
+	results := s.client.DoMulti(context.WithoutCancel(ctx), s.commands(calls, shared)...)
 	if slices.ContainsFunc(results, isReadOnly) && s.client.Mode() == rueidis.ClientModeStandalone {
 		s.sharedIsStale.Store(true)
 	}
 	return s.decode(ctx, calls, results)
 }
 
-// PipelineAndWait implements [core.ReplicaWaiter]. It uses a dedicated connection, since WAIT would block
+// PipelineAndWait implements [core.ReplicaWaiter]. It uses a connection of its own, since WAIT would block
 // every command on a shared one.
 func (s *Scripter) PipelineAndWait(
 	ctx context.Context, calls []core.Call, replicas int, timeout time.Duration,
 ) ([]any, int, error) {
-	wait := s.client.B().Wait().Numreplicas(int64(replicas)).Timeout(timeout.Milliseconds()).Build()
-	results := s.doDedicated(ctx, append(s.commands(calls), wait))
+	results := s.doUnshared(ctx, func() []rueidis.Completed {
+		wait := s.client.B().Wait().Numreplicas(int64(replicas)).Timeout(timeout.Milliseconds()).Build()
+		return append(s.commands(calls, blocking), wait)
+	})
 	replies, err := s.decode(ctx, calls, results)
 	if err != nil {
 		return nil, 0, err
@@ -92,31 +95,32 @@ func (s *Scripter) PipelineAndWait(
 	return replies, int(acknowledged), err
 }
 
-// doDedicated sends cmds on a connection of their own. If it leads to a replica, it is closed, so that a later
-// call connects to the new primary. It is also closed if the client might panic on taking it back.
-func (s *Scripter) doDedicated(ctx context.Context, cmds []rueidis.Completed) []rueidis.RedisResult {
-	conn, release := s.client.Dedicate()
-	defer release()
+// doUnshared sends blocking commands on one connection that nothing else is using. The client recycles the commands
+// that it has sent, so build must return new ones each time.
+func (s *Scripter) doUnshared(ctx context.Context, build func() []rueidis.Completed) []rueidis.RedisResult {
+	// A cluster client would follow a redirect with the script alone, and leave WAIT on the first server.
+	if s.isCluster() {
+		return s.doAndClose(ctx, build())
+	}
 
-	results := conn.DoMulti(ctx, cmds...)
-	if slices.ContainsFunc(results, isReadOnly) || slices.ContainsFunc(results, mayRefuseCleanup) {
-		conn.Close()
+	results := s.client.DoMulti(ctx, build()...)
+	if slices.ContainsFunc(results, isReadOnly) {
+		// The connection leads to a replica, but only a dedicated one can be closed. The pool hands out its most
+		// recently used connection first, so this either gets rid of a stale one or reaches the primary.
+		return s.doAndClose(ctx, build())
 	}
 	return results
 }
 
-// mayRefuseCleanup reports whether result comes from a server that may refuse UNSUBSCRIBE or PING. The client can
-// send those when a connection returns to its pool, and then panics with "protocol bug" if they are refused.
-func mayRefuseCleanup(result rueidis.RedisResult) bool {
-	if result.NonRedisError() != nil {
-		return true // a server is silent before it starts to reply BUSY
-	}
-	err := result.Error()
-	return err != nil && refusesPing.MatchString(err.Error())
+// doAndClose sends cmds on a dedicated connection, and closes it.
+//
+// A dedicated connection must never be released to the pool. The client would clean it up with commands of its own,
+// and panic on one of its goroutines if the server refused them, as it does with BUSY or MISCONF.
+func (s *Scripter) doAndClose(ctx context.Context, cmds []rueidis.Completed) []rueidis.RedisResult {
+	conn, _ := s.client.Dedicate()
+	defer conn.Close()
+	return conn.DoMulti(ctx, cmds...)
 }
-
-// Redis 6 wraps MISCONF in a script error.
-var refusesPing = regexp.MustCompile(`(^|-)(BUSY|MISCONF|MASTERDOWN) `)
 
 // isReadOnly reports whether result is a replica's refusal to write. Redis 6 wraps it in a script error.
 func isReadOnly(result rueidis.RedisResult) bool {
@@ -124,14 +128,23 @@ func isReadOnly(result rueidis.RedisResult) bool {
 	return err != nil && (strings.HasPrefix(err.Error(), "READONLY ") || strings.Contains(err.Error(), "-READONLY "))
 }
 
-func (s *Scripter) commands(calls []core.Call) []rueidis.Completed {
+// A commandMode determines which connection the client uses for a command.
+type commandMode int
+
+const (
+	shared   commandMode = iota // the one that the application's commands use too
+	blocking                    // one from the blocking pool, to which it returns without any cleanup
+)
+
+func (s *Scripter) commands(calls []core.Call, mode commandMode) []rueidis.Completed {
 	cmds := make([]rueidis.Completed, len(calls))
 	for i, call := range calls {
-		build, numKeys := s.client.B(), int64(len(call.Keys))
-		if call.Command == "EVAL" {
-			cmds[i] = build.Eval().Script(call.Script).Numkeys(numKeys).Key(call.Keys...).Arg(call.Args...).Build()
+		numKeys := strconv.Itoa(len(call.Keys))
+		cmd := s.client.B().Arbitrary(call.Command, call.Script, numKeys).Keys(call.Keys...).Args(call.Args...)
+		if mode == blocking {
+			cmds[i] = cmd.Blocking()
 		} else {
-			cmds[i] = build.Evalsha().Sha1(call.Script).Numkeys(numKeys).Key(call.Keys...).Arg(call.Args...).Build()
+			cmds[i] = cmd.Build()
 		}
 	}
 	return cmds

@@ -1,9 +1,13 @@
 package rueidis_test
 
 import (
+	"bytes"
 	"context"
+	"crypto/tls"
 	"errors"
+	"net"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -108,6 +112,64 @@ func TestConnectionToAReplicaIsNotUsedAgain(t *testing.T) {
 		}
 		if dials := p.Stats().Accepted - before; dials != wantDials {
 			t.Errorf("after %q, the client has opened %d connections, want %d", reply, dials, wantDials)
+		}
+	}
+}
+
+// A watchedClient claims to have the given mode, and counts the cleanups on its connections.
+type watchedClient struct {
+	rueidis.Client
+	mode     rueidis.ClientMode
+	cleanups atomic.Int32
+}
+
+func newWatchedClient(t *testing.T, mode rueidis.ClientMode) *watchedClient {
+	c := &watchedClient{mode: mode}
+	c.Client = newClient(t, conformance.Addrs(t)[0], rueidis.ClientOption{
+		AlwaysPipelining: true, // only pipelining connections are cleaned up, and any may become one by chance
+		DialCtxFn: func(ctx context.Context, addr string, dialer *net.Dialer, _ *tls.Config) (net.Conn, error) {
+			conn, err := dialer.DialContext(ctx, "tcp", addr)
+			return watchedConn{conn, &c.cleanups}, err
+		},
+	})
+	return c
+}
+
+func (c *watchedClient) Mode() rueidis.ClientMode { return c.mode }
+
+type watchedConn struct {
+	net.Conn
+	cleanups *atomic.Int32
+}
+
+func (c watchedConn) Write(data []byte) (int, error) {
+	c.cleanups.Add(int32(bytes.Count(data, []byte("PUNSUBSCRIBE"))))
+	return c.Conn.Write(data)
+}
+
+// The client panics if the server refuses its cleanup, which a server may start to do at any moment.
+func TestClientNeverCleansUpAConnection(t *testing.T) {
+	modes := []rueidis.ClientMode{rueidis.ClientModeStandalone, rueidis.ClientModeSentinel, rueidis.ClientModeCluster}
+	for _, mode := range modes {
+		client := newWatchedClient(t, mode)
+		s := adapter.New(client)
+		for _, script := range []string{"return 1", "return {err = 'READONLY replica'}", "return 1"} {
+			calls := []core.Call{{Command: "EVAL", Script: script, Keys: []string{"k"}}}
+			_, pipelineErr := s.Pipeline(ctx, calls)
+			_, _, waitErr := s.PipelineAndWait(ctx, calls, 0, time.Second)
+			if err := errors.Join(pipelineErr, waitErr); err != nil {
+				t.Fatal(err)
+			}
+		}
+		subscribeCtx, cancel := context.WithCancel(ctx)
+		if err := s.Subscribe(subscribeCtx, "channel", cancel, func(string) {}); !errors.Is(err, context.Canceled) {
+			t.Fatal(err)
+		}
+
+		_, release := client.Dedicate()
+		release()
+		if cleanups := client.cleanups.Load(); cleanups != 1 {
+			t.Errorf("%s: the client has cleaned up %d connections, want only the one that the test released", mode, cleanups)
 		}
 	}
 }

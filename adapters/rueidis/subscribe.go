@@ -12,9 +12,8 @@ import (
 // Subscribe implements [core.Subscriber]. It uses a dedicated connection, because Client.Receive would
 // reconnect silently.
 func (s *Scripter) Subscribe(ctx context.Context, channel string, ready func(), deliver func(message string)) error {
-	conn, release := s.client.Dedicate()
-	defer release()
-	defer conn.Close() // no message may reach the connection's next user
+	conn, _ := s.client.Dedicate()
+	defer conn.Close() // instead of releasing it; see doAndClose
 
 	// The client calls hooks on its own goroutine, which may still be running when the connection is closed.
 	var mu sync.Mutex

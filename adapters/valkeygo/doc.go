@@ -28,20 +28,22 @@
 //
 // The client follows the failovers of Sentinel and Redis Cluster. But if a DNS name or a proxy moves to a new
 // primary, it keeps its shared connection to the old one. After the first READONLY, the adapter therefore uses
-// dedicated connections, and closes those that lead to a replica. The application's own commands recover only if
-// ConnLifetime is set.
+// the blocking pool, and closes one of its connections for each further READONLY. The application's own commands
+// recover only if ConnLifetime is set.
 //
 // With DisableRetry, a failover can look like a closed client, which ends waiting calls with ErrClosed.
 //
-// # Dedicated connections
+// # The blocking pool
 //
 // A subscription takes a connection from the blocking pool, and so does each batch of calls that waits for
-// replicas (Options.MinReplicas) or follows a READONLY, so do not make BlockingPoolSize small. On Redis Cluster,
-// each call that waits for replicas is its own batch, and does not follow redirects: just after a failover or a
-// slot migration it fails with a temporary error, until the client has reloaded its slot map.
+// replicas (Options.MinReplicas) or follows a READONLY, so do not make BlockingPoolSize small.
 //
-// When such a connection returns to the pool, the client may send commands of its own, and panics with "protocol bug"
-// if the server refuses them. So after BUSY, MISCONF or a timeout, the adapter closes the connection instead. The
-// client can still panic if the server starts refusing between a reply and those commands. AlwaysPipelining makes
-// that more likely, because the client then always sends them.
+// # Options.MinReplicas on Redis Cluster
+//
+// Each acquisition, poll and extension then opens and closes a connection, because the client has no safe way to reuse
+// one. That costs a handshake, and on Linux ties up a local port for a minute. For more than about a hundred such calls
+// a second, use go-redis.
+//
+// These calls do not follow redirects: just after a failover or a slot migration they fail with a temporary error,
+// until the client has reloaded its slot map.
 package valkeygo
