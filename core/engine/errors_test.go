@@ -66,7 +66,8 @@ func TestErrorsOfLock(t *testing.T) {
 		},
 		"wrong type": {
 			fake.Error("WRONGTYPE wrong kind"), time.Minute,
-			node0 + "WRONGTYPE wrong kind (another program or another kind of lock uses one of the keys " + keys + ")",
+			node0 + "WRONGTYPE wrong kind (another program or another kind of lock uses one of the keys " + keys +
+				"; use another name, or set Options.KeyPrefix)",
 			nil, observe.Outage,
 		},
 		"denied": {

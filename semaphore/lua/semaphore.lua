@@ -8,6 +8,11 @@
 -- The functions that are declared without "local" are not globals. They replace the locals of holderset.lua and
 -- prelude.lua that have the same names.
 
+-- Our sets and those of DistributedLock.Redis always have a TTL, so a key without one belongs to the application.
+if redis.call('PTTL', holdersKey) == -1 then
+  return redis.error_reply('WRONGTYPE the key has no TTL, so it is not a semaphore')
+end
+
 -- A sorted set of the holders, scored by slot. No two holders have the same slot.
 local slotsKey = KEYS[#KEYS]
 

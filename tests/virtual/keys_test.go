@@ -3,8 +3,10 @@ package virtual_test
 // These tests are about how long each of a lock's keys lasts, whatever its purpose.
 
 import (
+	"context"
 	"fmt"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -114,4 +116,58 @@ func TestShortLivedHolderShortensNoKeyOfASharedLock(t *testing.T) {
 			})
 		}
 	}
+}
+
+func TestApplicationsKeyWithoutATTLSurvives(t *testing.T) {
+	for keyType, commands := range map[string]struct{ write, read string }{
+		"string":     {"SET m data", "GET m"},
+		"list":       {"RPUSH m job", "LRANGE m 0 -1"},
+		"set":        {"SADD m job", "SMEMBERS m"},
+		"hash":       {"HSET m job 1", "HGETALL m"},
+		"stream":     {"XADD m 1-1 job 1", "XRANGE m - +"},
+		"sorted set": {"ZADD m 1 past 9000000000000 job", "ZRANGE m 0 -1 WITHSCORES"},
+	} {
+		runNamed(t, keyType, 1, func(w *world) {
+			w.allowsPersistentKey = true
+			n, p := w.nodes[0], w.newProcess()
+			n.do(strings.Fields(commands.write)...)
+			defer n.do("DEL", "m")
+			read := func() string { return fmt.Sprint(n.do(strings.Fields(commands.read)...)) }
+			before := read()
+
+			w.useLocksInEveryWay(p, "job")
+			p.inject("acquire", always, breakAfterRunning) // so that a release follows each attempt
+			w.useLocksInEveryWay(p, "job")
+			wantEqual(w, "the value", read(), before)
+			wantEqual(w, "the TTL", n.ttl("m"), -ms)
+
+			s := w.newProcess().semaphore(3)
+			for _, err := range []error{errorOf(redlatch.WaitForReady(s.Locker()).Lock(w.ctx)), errorOf(s.Available(w.ctx))} {
+				w.wantError(err, errNode)
+				w.wantMessage(err, "WRONGTYPE", `keys ["m"`, "KeyPrefix")
+			}
+		})
+	}
+}
+
+// useLocksInEveryWay calls every operation of every kind of lock, whatever their outcomes. It passes id as the holder
+// and the owner.
+func (w *world) useLocksInEveryWay(p *process, id string) {
+	for _, l := range []redlatch.Locker{p.mutex(), p.writer(), p.reader(), p.permits(1, 3), p.permits(2, 3)} {
+		for _, wait := range []time.Duration{0, 200 * ms} {
+			_ = redlatch.Do(w.ctx, redlatch.Within(l, wait), func(context.Context) error { return nil })
+		}
+		_, _ = admin.Inspect(w.ctx, l)
+		_ = admin.RequestRelease(w.ctx, l)
+		_ = admin.Revoke(w.ctx, l, id)
+		_ = admin.RevokeNow(w.ctx, l, id)
+	}
+	_, _ = p.semaphore(3).Available(w.ctx)
+
+	_, _ = p.owned().Acquire(w.withTimeout(200*ms), id, time.Minute, nil)
+	_, _ = p.owned().TryAcquire(w.ctx, id, time.Minute, nil)
+	_, _ = p.owned().Get(w.ctx)
+	_, _ = p.owned().Renew(w.ctx, id, time.Minute)
+	_ = p.owned().Release(w.ctx, id)
+	_, _ = p.owned().ForceRelease(w.ctx)
 }
