@@ -4,8 +4,6 @@ import (
 	"bufio"
 	"bytes"
 	"context"
-	"crypto/sha1"
-	"encoding/hex"
 	"errors"
 	"fmt"
 	"reflect"
@@ -14,6 +12,7 @@ import (
 	"time"
 
 	"github.com/redlatch/redlatch/core"
+	"github.com/redlatch/redlatch/internal/digest"
 	"github.com/redlatch/redlatch/internal/random"
 	"github.com/redlatch/redlatch/internal/testkit/proxy"
 	"github.com/redlatch/redlatch/internal/testkit/resp"
@@ -170,8 +169,7 @@ func (e *env) script(source string, args ...string) core.Call {
 
 // byDigest returns the EVALSHA form of an EVAL call.
 func byDigest(call core.Call) core.Call {
-	digest := sha1.Sum([]byte(call.Script))
-	call.Command, call.Script = "EVALSHA", hex.EncodeToString(digest[:])
+	call.Command, call.Script = "EVALSHA", digest.Of(call.Script)
 	return call
 }
 

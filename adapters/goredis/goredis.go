@@ -2,8 +2,6 @@ package goredis
 
 import (
 	"context"
-	"crypto/sha1"
-	"encoding/hex"
 	"errors"
 	"fmt"
 	"reflect"
@@ -165,15 +163,16 @@ func newCmd(ctx context.Context, call core.Call) scriptCmd {
 	return scriptCmd{cmd}
 }
 
-// A scriptSource is sent in full, but hooks that print it show only its digest.
+// A scriptSource is sent in full, but hooks that print it show only its size.
 type scriptSource string
 
 func (s scriptSource) MarshalBinary() ([]byte, error) { return []byte(s), nil }
 
-func (s scriptSource) String() string {
-	digest := sha1.Sum([]byte(s))
-	return "<script " + hex.EncodeToString(digest[:]) + ">"
-}
+func (s scriptSource) String() string { return fmt.Sprintf("<script of %d bytes>", len(s)) }
+
+// ignorePanic must be deferred on the adapter's own goroutines, where the application could not recover if one of its
+// hooks or connections panicked. They only reload and close, so nothing depends on their outcome.
+func ignorePanic() { _ = recover() }
 
 // poolExhaustedMessage is the text of redis.ErrPoolExhausted, which go-redis 9.7 does not export.
 const poolExhaustedMessage = "redis: connection pool exhausted"

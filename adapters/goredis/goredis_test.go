@@ -247,12 +247,12 @@ func TestLostReplyToReleaseIsNotALostLease(t *testing.T) {
 	}
 }
 
-func TestHooksPrintADigestInPlaceOfTheSource(t *testing.T) {
+func TestHooksDoNotPrintTheSource(t *testing.T) {
 	client := closeAfter(t, redis.NewClient(&redis.Options{Addr: unreachable}))
 	client.AddHook(pipelineHook(func(cmds []redis.Cmder) error { return errors.New(cmds[0].String()) }))
 
 	_, err := goredis.New(client).Eval(ctx, "return 1", []string{"k"}, nil)
-	const want = "<script e0e1f9fabfc9d4800c877a703b823ac0578ff8db>"
+	const want = "<script of 8 bytes>"
 	if err == nil || !strings.Contains(err.Error(), want) {
 		t.Errorf("the hook saw %q, want %s", err, want)
 	}

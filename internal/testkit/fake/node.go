@@ -8,8 +8,6 @@ package fake
 
 import (
 	"context"
-	"crypto/sha1"
-	"encoding/hex"
 	"errors"
 	"maps"
 	"regexp"
@@ -18,6 +16,7 @@ import (
 	"time"
 
 	"github.com/redlatch/redlatch/core"
+	"github.com/redlatch/redlatch/internal/digest"
 	"github.com/redlatch/redlatch/internal/failure"
 )
 
@@ -171,8 +170,8 @@ func (n *Node) scriptNameLocked(c core.Call) string {
 		return n.scripts[c.Script]
 	}
 	headers := fileHeader.FindAllStringSubmatch(c.Script, -1)
-	name, digest := headers[len(headers)-1][1], sha1.Sum([]byte(c.Script))
-	n.scripts[hex.EncodeToString(digest[:])] = name
+	name := headers[len(headers)-1][1]
+	n.scripts[digest.Of(c.Script)] = name
 	return name
 }
 

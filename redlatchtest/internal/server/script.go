@@ -1,8 +1,6 @@
 package server
 
 import (
-	"crypto/sha1"
-	"encoding/hex"
 	"errors"
 	"strconv"
 	"strings"
@@ -11,6 +9,7 @@ import (
 	lua "github.com/yuin/gopher-lua"
 	"github.com/yuin/gopher-lua/parse"
 
+	"github.com/redlatch/redlatch/internal/digest"
 	"github.com/redlatch/redlatch/internal/testkit/resp"
 )
 
@@ -61,8 +60,7 @@ func (s *Server) runScript(command string, args []string) any {
 		if script, err = compile(sourceOrDigest); err != nil {
 			return Error("ERR Error compiling script (new function): " + err.Error())
 		}
-		digest := sha1.Sum([]byte(sourceOrDigest))
-		s.scripts[hex.EncodeToString(digest[:])] = script
+		s.scripts[digest.Of(sourceOrDigest)] = script
 	}
 	if script == nil {
 		return Error("NOSCRIPT No matching script. Please use EVAL.")

@@ -15,6 +15,7 @@ import (
 
 	"github.com/redlatch/redlatch"
 	"github.com/redlatch/redlatch/cmd/redlatch/internal/scan"
+	"github.com/redlatch/redlatch/internal/digest"
 	"github.com/redlatch/redlatch/internal/ids"
 	"github.com/redlatch/redlatch/internal/keys"
 	"github.com/redlatch/redlatch/internal/replies"
@@ -111,14 +112,17 @@ var commandsLua string
 // tryCommands runs commands.lua with EVAL and then with EVALSHA, as the locks do. It times the second call,
 // which does not have to connect.
 func (p *prober) tryCommands(ctx context.Context, f *facts) error {
-	script, key := redis.NewScript(commandsLua), p.ownKey("commands")
+	key := p.ownKey("commands")
 	scriptKeys := []string{key, keys.SiblingPrefix(key) + "hash", keys.SiblingPrefix(key) + "set"}
-	if err := script.Eval(ctx, p.client, scriptKeys, p.channel()).Err(); err != nil {
+	if err := p.client.Eval(ctx, commandsLua, scriptKeys, p.channel()).Err(); err != nil {
 		return err
 	}
 
 	start := time.Now()
-	reply, err := script.Run(ctx, p.client, scriptKeys, p.channel()).Result()
+	reply, err := p.client.EvalSha(ctx, digest.Of(commandsLua), scriptKeys, p.channel()).Result()
+	if redis.HasErrorPrefix(err, "NOSCRIPT") { // a proxy has chosen another server
+		reply, err = p.client.Eval(ctx, commandsLua, scriptKeys, p.channel()).Result()
+	}
 	if err != nil {
 		return err
 	}
