@@ -60,6 +60,15 @@ func TestDatabasesOfOneServerAreNotSeparateNodes(t *testing.T) {
 	})
 }
 
+func TestSeveralNodesWorkWithoutSelect(t *testing.T) {
+	t.Parallel()
+	servers := startServers(t, 3, &redistest.Config{Args: []string{"--rename-command", "SELECT", "HIDDEN"}})
+	if err := servers[0].control.Do(t.Context(), "SELECT", 0).Err(); err == nil {
+		t.Fatal("SELECT still works")
+	}
+	mustRelease(t, lockEachKind(t, goRedisClient.connect(t, nil, endpointsOf(servers)...), "m")...)
+}
+
 func TestWrongPasswordEndsWaitForReady(t *testing.T) {
 	t.Parallel()
 	forEachClient(t, func(t *testing.T, c client) {
