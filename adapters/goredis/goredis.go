@@ -14,8 +14,8 @@ import (
 	"github.com/redlatch/redlatch/core"
 )
 
-// A Client is a *redis.Client, a *redis.ClusterClient, or a wrapper around one of them. A wrapper must have
-// a method
+// A Client is a *redis.Client, a *redis.ClusterClient, or a wrapper around one of them. A wrapper must embed a
+// *redis.Client, or have a method
 //
 //	Unwrap() redis.UniversalClient
 //
@@ -25,6 +25,9 @@ type Client interface {
 	Pipeline() redis.Pipeliner
 	Subscribe(ctx context.Context, channels ...string) *redis.PubSub
 }
+
+// A singleClient is a *redis.Client, or a struct that embeds one. The options of other clients have other types.
+type singleClient interface{ Options() *redis.Options }
 
 // A Scripter runs scripts through a go-redis client. It is safe for concurrent use.
 type Scripter struct {
@@ -207,7 +210,7 @@ func (s *Scripter) Check() error {
 	switch c := s.unwrapped.(type) {
 	case nil:
 		return errors.New("the go-redis client is nil")
-	case *redis.Client:
+	case singleClient:
 		return nil
 	case *redis.ClusterClient:
 		// With ClusterSlots, as under Sentinel, the client sends no READONLY, so replicas reject scripts.
@@ -226,7 +229,7 @@ func (s *Scripter) Check() error {
 // Addr implements [core.Addresser]. For a cluster it lists the seed addresses.
 func (s *Scripter) Addr() string {
 	switch c := s.unwrapped.(type) {
-	case *redis.Client:
+	case singleClient:
 		return c.Options().Addr
 	case *redis.ClusterClient:
 		return strings.Join(c.Options().Addrs, ",")

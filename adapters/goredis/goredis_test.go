@@ -92,6 +92,7 @@ func TestCheckRejectsClientsThatAllowTwoHolders(t *testing.T) {
 	}{
 		{"standalone", standalone, ""},
 		{"wrapped twice", wrapper{wrapper{standalone}}, ""},
+		{"embedded", struct{ *redis.Client }{standalone}, ""},
 		{"Sentinel", closeAfter(t, redis.NewFailoverClient(&sentinel)), ""},
 		{"Sentinel with RouteRandomly", closeAfter(t, redis.NewFailoverClusterClient(&routedSentinel)), ""},
 		{"Cluster", cluster(redis.ClusterOptions{}), ""},
@@ -102,6 +103,7 @@ func TestCheckRejectsClientsThatAllowTwoHolders(t *testing.T) {
 		{"wrapped without Unwrap", opaqueWrapper{standalone}, "Unwrap"},
 		{"Ring", ring, "*redis.Ring"},
 		{"wrapped Ring", wrapper{ring}, "*redis.Ring"},
+		{"embedded Ring", struct{ *redis.Ring }{ring}, "two holders"},
 		{"Cluster with ReadOnly", cluster(redis.ClusterOptions{ReadOnly: true}), "replica"},
 		{"Cluster with RouteByLatency", cluster(redis.ClusterOptions{RouteByLatency: true}), "replica"},
 		{"Cluster with RouteRandomly", cluster(redis.ClusterOptions{RouteRandomly: true}), "replica"},
