@@ -77,6 +77,37 @@ func TestEveryOperationOnAnInvalidLockFails(t *testing.T) {
 	})
 }
 
+// A mockLocker always returns the same lease.
+type mockLocker struct {
+	*redlatch.Mutex
+	lease *redlatch.Lease
+}
+
+func (m mockLocker) Lock(context.Context) (*redlatch.Lease, error)    { return m.lease, nil }
+func (m mockLocker) TryLock(context.Context) (*redlatch.Lease, error) { return m.lease, nil }
+
+func TestEmptyLeaseOfAMockIsInvalid(t *testing.T) {
+	fake.Run(t, func(t *testing.T) {
+		ctx, locks := t.Context(), newProvider(t, fake.NewNode())
+		work := func(context.Context) error { panic("the function was called") }
+
+		for _, lease := range []*redlatch.Lease{nil, {}} {
+			mock := mockLocker{locks.Mutex("m"), lease}
+			want.ErrorIs(t, redlatch.Do(ctx, mock, work), redlatch.ErrNotRun)
+			for _, err := range []error{
+				redlatch.Do(ctx, mock, work),
+				redlatch.Do(ctx, redlatch.HoldAtMost(mock, time.Second), work),
+				errorOf(redlatch.LockAll(ctx, locks.Mutex("a"), mock)),
+				election.Run(ctx, mock, work),
+				lease.Release(ctx),
+			} {
+				want.ErrorIs(t, err, redlatch.ErrInvalid)
+				want.ErrorContains(t, err, "redlatchtest")
+			}
+		}
+	})
+}
+
 func TestInvalidSemaphoreCannotBeCounted(t *testing.T) {
 	locks := newForbiddenProvider(t)
 	for _, s := range []*redlatch.Semaphore{

@@ -116,20 +116,27 @@ func TestLockAllReportsALossThatCameBeforeTheEndOfItsContext(t *testing.T) {
 	})
 }
 
-type panickingLocker struct{ redlatch.Locker }
+type (
+	panicsInLock    struct{ *redlatch.Mutex }
+	panicsInTryLock struct{ *redlatch.Mutex }
+)
 
-func (p panickingLocker) Unwrap() redlatch.Locker                     { return p.Locker }
-func (panickingLocker) Lock(context.Context) (*redlatch.Lease, error) { panic("boom") }
+func (panicsInLock) Lock(context.Context) (*redlatch.Lease, error)       { panic("boom") }
+func (panicsInTryLock) TryLock(context.Context) (*redlatch.Lease, error) { panic("boom") }
 
 func TestLockAllReleasesEverythingAfterAPanic(t *testing.T) {
 	fake.Run(t, func(t *testing.T) {
 		locks := newProvider(t, fake.NewMutexNode())
-		fake.Lock(t, locks.Mutex("b"))
-		defer func() {
-			want.Equal(t, "panic", recover(), "boom")
-			want.Equal(t, "a is free", isFree(t, locks.Mutex("a")), true)
-		}()
-		_, _ = redlatch.LockAll(t.Context(), locks.Mutex("a"), panickingLocker{locks.Mutex("b")})
+		a, b, c := locks.Mutex("a"), locks.Mutex("b"), locks.Mutex("c")
+		fake.Lock(t, b)
+
+		for _, wrapper := range []redlatch.Locker{panicsInLock{b}, panicsInTryLock{b}} {
+			func() {
+				defer func() { want.Equal(t, "panic", recover(), "boom") }()
+				_, _ = redlatch.LockAll(fake.Timeout(t, time.Second), a, wrapper, c)
+			}()
+			want.Equal(t, "the other locks are free", isFree(t, a) && isFree(t, c), true)
+		}
 	})
 }
 

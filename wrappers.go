@@ -110,7 +110,7 @@ func (h holdLimit) TryLock(ctx context.Context) (*Lease, error) {
 }
 
 func (h holdLimit) acquire(ctx context.Context, lock func(context.Context) (*Lease, error)) (*Lease, error) {
-	lease, err := lock(ctx)
+	lease, err := engine.CheckLease(lock(ctx))
 	if err != nil {
 		return nil, err
 	}

@@ -80,6 +80,12 @@ func (l *eventLogger) throttle(e Event) bool {
 
 // endPeriod logs the latest throttled event of a burst. If there is none, the burst is over.
 func (l *eventLogger) endPeriod(key string, b *burst) {
+	defer func() {
+		if p := recover(); p != nil { // this is a timer's goroutine, where the application could not recover
+			failure.LogPanic("redlatch: the observer's logger panicked", p)
+		}
+	}()
+
 	l.mu.Lock()
 	latest, skipped := b.latest, b.skipped
 	b.latest, b.skipped = nil, 0

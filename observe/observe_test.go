@@ -6,12 +6,15 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"log"
 	"log/slog"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
+	"github.com/redlatch/redlatch/internal/dispatch"
 	"github.com/redlatch/redlatch/internal/testkit/fake"
 	"github.com/redlatch/redlatch/internal/testkit/want"
 	"github.com/redlatch/redlatch/observe"
@@ -122,5 +125,27 @@ func TestLogThrottlesSimilarEvents(t *testing.T) {
 
 		loseLeases(100)
 		want.Equal(t, "lines at the start of the next burst", len(buffer.take()), 5)
+	})
+}
+
+type panickingWriter struct{ calls *atomic.Int64 }
+
+func (w panickingWriter) Write([]byte) (int, error) {
+	w.calls.Add(1)
+	panic("boom")
+}
+
+func TestPanicOfTheDefaultLoggerDoesNotEndTheProcess(t *testing.T) {
+	var calls atomic.Int64
+	defer log.SetOutput(log.Writer())
+	log.SetOutput(panickingWriter{&calls}) // the default slog logger writes there
+
+	fake.Run(t, func(t *testing.T) {
+		events := dispatch.NewQueue(observe.Log(nil))
+		for range 6 { // the last is throttled, and written by a timer
+			events.Emit(observe.Event{Kind: observe.Lost})
+		}
+		fake.Sleep(time.Minute)
+		want.Equal(t, "writes, including two reports of a panic", calls.Load(), 8)
 	})
 }

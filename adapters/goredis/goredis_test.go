@@ -219,6 +219,22 @@ func TestRedirectBeforeWaitIsTemporaryAndReloadsTheSlotMap(t *testing.T) {
 	}
 }
 
+func TestPanicDuringAReloadDoesNotEndTheProcess(t *testing.T) {
+	var reloads atomic.Int32
+	client := closeAfter(t, redis.NewClusterClient(&redis.ClusterOptions{Addrs: []string{unreachable}}))
+	client.OnNewNode(func(*redis.Client) {
+		reloads.Add(1)
+		panic("boom")
+	})
+
+	s := goredis.New(client)
+	for deadline := time.Now().Add(10 * time.Second); reloads.Load() < 2; time.Sleep(time.Millisecond) {
+		if s.Refresh(); time.Now().After(deadline) {
+			t.Fatal("the slot map was not loaded again")
+		}
+	}
+}
+
 func TestLostReplyToReleaseIsNotALostLease(t *testing.T) {
 	p, err := proxy.Start(conformance.Addrs(t)[0])
 	if err != nil {

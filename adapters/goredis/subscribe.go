@@ -12,7 +12,10 @@ func (s *Scripter) Subscribe(ctx context.Context, channel string, ready func(), 
 	defer sub.Close()
 
 	// Receive ignores cancellation, so interrupt it by closing the subscription.
-	stop := context.AfterFunc(ctx, func() { _ = sub.Close() })
+	stop := context.AfterFunc(ctx, func() {
+		defer ignorePanic()
+		_ = sub.Close()
+	})
 	defer stop()
 
 	if err := sub.Subscribe(ctx, channel); err != nil {

@@ -14,7 +14,12 @@ func (s *Scripter) Subscribe(ctx context.Context, channel string, ready func(), 
 		return err
 	}
 	defer conn.Close()
-	defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
+
+	stop := context.AfterFunc(ctx, func() {
+		defer func() { _ = recover() }() // conn may be the application's wrapper, and this is not its goroutine
+		_ = conn.Close()
+	})
+	defer stop()
 
 	sub := redis.PubSubConn{Conn: conn}
 	if err := sub.Subscribe(channel); err != nil {

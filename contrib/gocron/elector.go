@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"runtime/debug"
 	"sync"
 	"time"
 
@@ -40,7 +41,7 @@ func NewElector(lock redlatch.Locker) *Elector {
 func (e *Elector) campaign(ctx context.Context, lock redlatch.Locker) {
 	defer close(e.stopped)
 	for {
-		err := election.Run(ctx, lock, e.lead)
+		err := e.runElection(ctx, lock)
 		e.setFailure(err)
 		if errors.Is(err, redlatch.ErrInvalid) || errors.Is(err, redlatch.ErrClosed) {
 			return
@@ -53,6 +54,16 @@ func (e *Elector) campaign(ctx context.Context, lock redlatch.Locker) {
 			return
 		}
 	}
+}
+
+// runElection turns a panic of lock into an error, because the application could not recover from it on this goroutine.
+func (e *Elector) runElection(ctx context.Context, lock redlatch.Locker) (err error) {
+	defer func() {
+		if p := recover(); p != nil {
+			err = fmt.Errorf("the Locker panicked: %v\n%s", p, debug.Stack())
+		}
+	}()
+	return election.Run(ctx, lock, e.lead)
 }
 
 func (e *Elector) lead(ctx context.Context) error {

@@ -2,6 +2,7 @@ package gocron_test
 
 import (
 	"errors"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -59,6 +60,18 @@ func TestElectorLeadsOncePasswordIsFixed(t *testing.T) {
 		time.Sleep(time.Minute)
 		if err := elector.IsLeader(t.Context()); !errors.Is(err, gocron.ErrNotLeader) {
 			t.Errorf("IsLeader = %v after the lease was lost, want ErrNotLeader", err)
+		}
+	})
+}
+
+func TestElectorReportsAPanicOfItsLock(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		elector := gocron.NewElector(struct{ redlatch.Locker }{}) // every method panics
+		defer elector.Close()
+
+		synctest.Wait()
+		if err := elector.IsLeader(t.Context()); err == nil || !strings.Contains(err.Error(), "panicked") {
+			t.Errorf("IsLeader = %v, want it to report the panic", err)
 		}
 	})
 }

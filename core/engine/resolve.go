@@ -2,9 +2,11 @@ package engine
 
 import (
 	"context"
+	"errors"
 	"fmt"
 
 	"github.com/redlatch/redlatch/core"
+	"github.com/redlatch/redlatch/internal/failure"
 	"github.com/redlatch/redlatch/internal/values"
 )
 
@@ -27,6 +29,18 @@ func Resolve(l core.Locker) (*Resource, error) {
 		}
 	}
 	return nil, fmt.Errorf("redlatch: %w", invalidf("the Locker is nil"))
+}
+
+// CheckLease passes on the results of Lock or TryLock, for a Locker that the application may have written. It turns a
+// nil or zero lease into an error that wraps [core.ErrInvalid].
+func CheckLease(lease *core.Lease, err error) (*core.Lease, error) {
+	if err != nil {
+		return nil, err
+	}
+	if cause := context.Cause(lease.Context()); errors.Is(cause, failure.ErrEmptyLease) {
+		return nil, cause
+	}
+	return lease, nil
 }
 
 // Invalid returns a Locker whose every operation fails with err, which must wrap [core.ErrInvalid]. It is for a

@@ -3,12 +3,10 @@ package dispatch
 
 import (
 	"context"
-	"fmt"
-	"log/slog"
-	"runtime/debug"
 	"sync"
 	"time"
 
+	"github.com/redlatch/redlatch/internal/failure"
 	"github.com/redlatch/redlatch/internal/tuning"
 	"github.com/redlatch/redlatch/observe"
 )
@@ -110,8 +108,7 @@ func (q *Queue) deliver(e observe.Event) {
 	defer func() {
 		if p := recover(); p != nil && !q.panicked {
 			q.panicked = true
-			slog.Error("redlatch: the observer panicked; further panics will not be logged",
-				"event", e.Kind, "panic", fmt.Sprint(p), "stack", string(debug.Stack()))
+			failure.LogPanic("redlatch: the observer panicked; further panics will not be logged", p, "event", e.Kind)
 		}
 	}()
 	q.observer(e)

@@ -7,12 +7,17 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"log/slog"
 	"net"
 	"os"
 	"regexp"
+	"runtime/debug"
 	"slices"
 	"strings"
 )
+
+// ErrEmptyLease is wrapped by the errors of a nil or zero core.Lease, which is what a mock of a Locker tends to return.
+var ErrEmptyLease = errors.New("the lease is nil or empty; in tests, get leases from module redlatchtest")
 
 // A Class says what it takes for a failure to end.
 type Class int
@@ -188,4 +193,11 @@ func Any[E error](err error, match func(E) bool) bool {
 		return slices.ContainsFunc(err.Unwrap(), func(wrapped error) bool { return Any(wrapped, match) })
 	}
 	return false
+}
+
+// LogPanic logs a panic of the application's code, with its stack. It must be called by the function that has recovered
+// the value. attrs are as for [slog.Error].
+func LogPanic(message string, value any, attrs ...any) {
+	defer func() { _ = recover() }() // the default logger may be what has panicked
+	slog.Error(message, append(attrs, "panic", fmt.Sprint(value), "stack", string(debug.Stack()))...)
 }
