@@ -26,6 +26,7 @@ type delegate struct {
 
 	// Engine.mu guards these fields.
 	ticket       queueTicket // of the last attempt that was queued; a replacement inherits it
+	askedAt      time.Time   // when the attempt in flight began, or zero; a replacement inherits it
 	refreshAt    time.Time   // polls may be postponed until then; see pollPostponement
 	hadSlowGrant bool        // some attempt, however long ago, was granted with less than MinValidity left
 }
@@ -36,7 +37,7 @@ type queueTicket struct {
 	expires time.Time // when the nodes drop the queue entry, unless it is refreshed
 }
 
-func (q *localQueue) startDelegateLocked(group *callerGroup, inherited queueTicket) {
+func (q *localQueue) startDelegateLocked(group *callerGroup, inherited queueTicket) *delegate {
 	// If tickets did not expire, a process that gets no replies could stay at the front forever, by passing
 	// its ticket from one delegate to the next.
 	if time.Now().After(inherited.expires) {
@@ -51,6 +52,7 @@ func (q *localQueue) startDelegateLocked(group *callerGroup, inherited queueTick
 	d.running.Add(1)
 	q.resource.engine.userWork.add()
 	go d.run(inherited.number)
+	return d
 }
 
 func (q *localQueue) removeDelegateLocked(d *delegate) {
@@ -89,7 +91,7 @@ func (d *delegate) tryUntilStuck() (delivered bool) {
 		if failingSince.IsZero() {
 			failingSince = time.Now()
 		}
-		d.scheduleRefresh()
+		d.beginAttempt()
 		acquired, err := d.waiter.Attempt(d.ctx, d.tokensToRequest())
 		if err == nil {
 			return d.deliver(acquired)
@@ -120,12 +122,17 @@ func (d *delegate) await() bool {
 	return d.ctx.Err() == nil
 }
 
-// scheduleRefresh records when the queue entry of the attempt that is about to be made has to be refreshed.
-func (d *delegate) scheduleRefresh() {
+// beginAttempt records that an attempt is about to be made, and when its queue entry has to be refreshed.
+func (d *delegate) beginAttempt() {
 	engine := d.queue.resource.engine
 	engine.mu.Lock()
 	defer engine.mu.Unlock()
-	d.refreshAt = time.Now().Add(engine.queueEntryTTL() * tuning.QueueEntryRefreshPercent / 100)
+
+	now := time.Now()
+	if d.askedAt.IsZero() {
+		d.askedAt = now
+	}
+	d.refreshAt = now.Add(engine.queueEntryTTL() * tuning.QueueEntryRefreshPercent / 100)
 }
 
 // pollPostponement returns for how much longer the delegate need not poll. Its turn cannot come before that of a
@@ -219,6 +226,7 @@ func (d *delegate) handleUnsuccessfulAttempt(reason error) {
 	if d.ctx.Err() != nil {
 		return
 	}
+	d.askedAt = time.Time{}
 
 	if errors.Is(reason, core.ErrNotAcquired) {
 		d.ticket = queueTicket{d.waiter.Ticket(), time.Now().Add(q.resource.engine.queueEntryTTL())}
@@ -228,12 +236,13 @@ func (d *delegate) handleUnsuccessfulAttempt(reason error) {
 	}
 	d.refreshAt = time.Time{} // the attempt may not have reached the nodes
 
-	// A slow grant concerns only this group. If it happens twice, the group's TTL is too short for the nodes, and
-	// further attempts would only hold up the other callers.
+	// One slow grant may be due to a pause of this process. If it happens twice, the group's TTL is too short for the
+	// nodes, and further attempts would only hold up the callers of other groups.
 	if errors.Is(reason, errSlowGrant) {
-		isRepeated := d.hadSlowGrant
+		if d.hadSlowGrant {
+			q.failCallersLocked(reason, func(c *caller) bool { return c.group == d.group })
+		}
 		d.hadSlowGrant = true
-		q.failCallersLocked(reason, func(c *caller) bool { return c.group == d.group && (isRepeated || !c.contended) })
 		return
 	}
 

@@ -18,12 +18,12 @@ import (
 )
 
 // withOwnedLock adds to allKinds an entry that stands for the owned lock, which is no Locker.
-var withOwnedLock = append([]kind{{name: "owned"}}, allKinds...)
+var withOwnedLock = append([]kind{{name: "owned", rival: mutex.rival}}, allKinds...)
 
 // tryOnce tries to acquire a lock of kind k, and releases it.
 func (w *world) tryOnce(p *process, k kind) error {
 	if k.lock == nil {
-		if err := errorOf(p.owned().Acquire(w.ctx, "alice", expiry, nil)); err != nil {
+		if err := errorOf(p.owned().TryAcquire(w.ctx, "alice", expiry, nil)); err != nil {
 			return err
 		}
 		return p.owned().Release(w.ctx, "alice")
@@ -34,6 +34,14 @@ func (w *world) tryOnce(p *process, k kind) error {
 		return err
 	}
 	return lease.Release(w.ctx)
+}
+
+// lockError waits for a lock of kind k until ctx ends, and returns the error.
+func lockError(ctx context.Context, p *process, k kind) error {
+	if k.lock == nil {
+		return errorOf(p.owned().Acquire(ctx, "alice", expiry, nil))
+	}
+	return errorOf(k.lock(p).Lock(ctx))
 }
 
 // countNodeDown returns options with an observer that counts NodeDown events.
@@ -179,6 +187,54 @@ func TestGrantThatAPauseHasUsedUpIsRejected(t *testing.T) {
 		p.inject("acquire", always, delayReply(600*ms))
 		w.wantMessage(w.tryLockError(slow), "no reply in time", "MinValidity")
 	}, 1, 3)
+}
+
+func TestLockAsksAgainAfterAPause(t *testing.T) {
+	runKinds(t, withOwnedLock, func(w *world, k kind) {
+		p := w.newProcess()
+		p.inject("acquire", once, pauseProcess(p, 4*time.Second, fewRoundTrips))
+		w.wantNoError(lockError(w.ctx, p, k))
+		time.Sleep(fewRoundTrips)
+		wantEqual(w, "attempts", p.conns[0].calls("acquire"), 2)
+	}, 1, 3)
+}
+
+func TestOutageOnABusyLockIsNotContention(t *testing.T) {
+	runKinds(t, withOwnedLock, func(w *world, k kind) {
+		w.lock(k.rival(w.newProcess()))
+		p := w.newProcess()
+		go func() { _ = lockError(w.ctx, p, k) }() // keeps the local queue, and with it the last refusal
+
+		minority := len(w.nodes) / 2
+		for _, n := range w.nodes[:minority] {
+			n.Pause()
+		}
+		time.Sleep(time.Second)
+		w.wantError(lockError(w.withTimeout(time.Second), p, k), context.DeadlineExceeded, redlatch.ErrNotAcquired)
+
+		w.nodes[minority].Pause()
+		time.Sleep(maxPoll)
+		w.wantError(lockError(w.withTimeout(300*ms), p, k), context.DeadlineExceeded, errNode, redlatch.ErrTimeout)
+		w.wantError(lockError(w.withTimeout(time.Minute), p, k), errNode, redlatch.ErrTimeout)
+	}, 1, 3)
+}
+
+// Each caller has another TTL, so no attempt lasts long before it is replaced.
+func TestOutageIsNoticedAlthoughWaitersComeAndGo(t *testing.T) {
+	run(t, 1, func(w *world) {
+		w.lock(w.newProcess().mutex())
+		p := w.newProcess()
+		time.AfterFunc(50*ms, w.nodes[0].Pause)
+
+		errs := make([]error, 6)
+		concurrently(len(errs), func(i int) {
+			delay := time.Duration(i) * 100 * ms
+			time.Sleep(delay)
+			errs[i] = errorOf(w.withTTL(p.mutex(), time.Minute+delay).Lock(w.withTimeout(150 * ms)))
+		})
+		w.wantError(errs[0], context.DeadlineExceeded, redlatch.ErrNotAcquired)
+		w.wantError(errs[5], context.DeadlineExceeded, errNode, redlatch.ErrTimeout)
+	})
 }
 
 // The release shares its batch with a script that the node has not cached, and the pool has no connection for the
