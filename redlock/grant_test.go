@@ -33,16 +33,6 @@ func TestNodeThatRefusedIsRepaired(t *testing.T) {
 	})
 }
 
-func TestFixedTTLIsNotRepairedUnlessItIsExtended(t *testing.T) {
-	fake.Run(t, func(t *testing.T) {
-		m, nodes := newMutex(t, "acquire", votes("yyn")...)
-		m = m.With(core.LockOptions{TTL: time.Hour})
-		fake.Lock(t, m)
-		fake.Sleep(5 * time.Second)
-		want.Equal(t, "attempts on the node that refused", nodes[2].Count("acquire"), 1)
-	})
-}
-
 func TestNodeThatForgotTheLockIsRepairedEachTime(t *testing.T) {
 	fake.Run(t, func(t *testing.T) {
 		m, nodes := newMutex(t, "extend", votes("yyn")...)

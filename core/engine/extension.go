@@ -18,6 +18,8 @@ type ExtendRequest struct {
 	version    int64         // of the latest Lease.Extend, or 0 if there was none; see lua/setttl.lua
 	mayShorten bool          // the request is that Lease.Extend, so ttl may be less than what is left
 
+	setsFixedTTL bool // the holder of a lock with a fixed TTL has asked for ttl, so a repair must follow it
+
 	retryUntil  time.Time // a node that fails is retried until then; zero for no retries
 	isAutomatic bool      // no caller is waiting, so retryUntil replaces Options.Timeout, and any failure is retried
 }
@@ -123,8 +125,8 @@ func (e *extension) completed(r transport.Result) {
 
 	// Once the caller has stopped waiting, it may have called Lease.Extend again with a shorter TTL, which a late
 	// reply must not undo.
-	setsFixedTTL, isAwaited := e.request.version != 0, e.retryCtx.Err() == nil
-	if reply.Status == OK && setsFixedTTL && isAwaited {
+	isAwaited := e.retryCtx.Err() == nil
+	if reply.Status == OK && e.request.setsFixedTTL && isAwaited {
 		a.lengthenFixedTTL(reply.SentAt.Monotonic.Add(e.request.ttl))
 	}
 

@@ -144,18 +144,45 @@ func TestFixedTTLSurvivesARollingRestart(t *testing.T) {
 }
 
 func TestFixedTTLIsRestoredOnlyForTheTimeThatRemains(t *testing.T) {
-	runKinds(t, []kind{mutex, writer}, func(w *world, k kind) {
-		lease, n := w.lock(w.withTTL(k.lock(w.newProcess()), time.Minute)), w.nodes[2]
-		time.Sleep(fewRoundTrips)
-		n.restartEmpty()
-		n.storeForeignHolder(k, 3*time.Second) // which delays the repair
+	for name, tt := range map[string]struct {
+		change func(*world, *redlatch.Lease)
+		endsAt time.Duration
+	}{
+		"unchanged": {func(*world, *redlatch.Lease) {}, time.Minute},
+		"extended twice": {func(w *world, lease *redlatch.Lease) {
+			w.mustSucceed(lease.Extend(w.ctx, 90*time.Second))
+			time.Sleep(time.Second)
+			w.mustSucceed(lease.Extend(w.ctx, 10*time.Second))
+		}, 11 * time.Second},
+		"with a minimum hold time": {func(w *world, lease *redlatch.Lease) {
+			w.mustSucceed(lease.HoldAtLeast(w.ctx, 90*time.Second))
+		}, 90 * time.Second},
+	} {
+		for _, k := range quorumKinds {
+			runNamed(t, k.name+" "+name, 3, func(w *world) {
+				start, n := time.Now(), w.nodes[2]
+				n.storeForeignHolder(k, 3*time.Second) // which delays the repair
+				lease := w.lock(w.withTTL(k.lock(w.newProcess()), time.Minute))
+				tt.change(w, lease)
 
-		w.mustSucceed(lease.Extend(w.ctx, 90*time.Second))
-		time.Sleep(time.Second)
-		w.mustSucceed(lease.Extend(w.ctx, 10*time.Second))
-		time.Sleep(4 * time.Second)
-		wantBetween(w, "the restored TTL", n.ttl(k.holdersKey), 6*time.Second-fewRoundTrips, 6*time.Second+fewRoundTrips)
-	}, 3)
+				time.Sleep(5 * time.Second)
+				endsAt := time.Since(start) + n.ttl(k.holdersKey)
+				wantBetween(w, "the end of the restored TTL", endsAt, tt.endsAt, tt.endsAt+3*fewRoundTrips)
+				w.nodes[0].Crash(sim.KeepAll)
+				w.wantNoError(lease.Extend(w.ctx, time.Minute))
+			})
+		}
+	}
+}
+
+func TestOwnedLockIsNotRepaired(t *testing.T) {
+	run(t, 3, func(w *world) {
+		p := w.newProcess()
+		w.nodes[2].storeForeignHolder(mutex, time.Second)
+		p.inject("commit", once, delayRequest(50*ms)) // time enough for a repair to start
+		w.mustSucceed(errorOf(p.owned().TryAcquire(w.ctx, "alice", time.Minute, nil)))
+		wantEqual(w, "attempts on the node that refused", p.conns[2].calls("acquire"), 1)
+	})
 }
 
 func TestLateCopyOfAnOlderExtendChangesNothing(t *testing.T) {
