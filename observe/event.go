@@ -70,7 +70,8 @@ const (
 	// Lost means that mutual exclusion could no longer be guaranteed. It sets Took, Err and Reason.
 	Lost Kind = "lost"
 	// Abandoned means that the library has stopped trying to release a lease or an unsuccessful
-	// attempt on one node, where it expires by its TTL. It sets Node, Addr and Err.
+	// attempt on one node, where it expires by its TTL. In a long outage, that can happen after one try if the
+	// node is not known to have granted the lock. It sets Node, Addr and Err.
 	Abandoned Kind = "abandoned"
 )
 

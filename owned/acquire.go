@@ -92,6 +92,7 @@ func isHeldBy(err error, owner string) bool {
 //
 // A call can fail after the nodes have stored the lock. The provider then releases it in the background, and keeps
 // trying until ttl has passed or it is closed. The lock stays if a later call has renewed it or reported SameOwner.
+// In a long outage, it may also stay on a minority of the nodes, whose grants were never received.
 func (l *Lock) TryAcquire(ctx context.Context, owner string, ttl time.Duration, data []byte) (Record, error) {
 	if err := errors.Join(l.checkOwner(owner), l.checkTTL(ttl), l.checkData(data)); err != nil {
 		return Record{}, err

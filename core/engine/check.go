@@ -56,7 +56,7 @@ func (h *heldLock) check() {
 		c := &transport.Call{Ctx: a.ctx, Script: r.spec.Kind.check, Keys: r.keys[:1:1], Args: []string{a.id}}
 		c.Done = func(res transport.Result) {
 			defer a.endCheck(n)
-			switch n.decode(res).Status {
+			switch a.decode(n, res).Status {
 			case revoked:
 				h.handleRevocation()
 			case Refused:

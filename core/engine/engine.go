@@ -62,7 +62,7 @@ func New(opts *core.Options, nodes ...core.Scripter) (*Engine, error) {
 	e.events = dispatch.NewQueue(e.opts.Observer)
 	e.transport = transport.NewGroup(e.id, e.opts, e.events, workers.NewPool(e.background), nodes)
 	for i, n := range e.transport.Nodes() {
-		e.nodes = append(e.nodes, &node{Node: n, engine: e, index: i, scripter: nodes[i]})
+		e.nodes = append(e.nodes, &node{Node: n, engine: e, index: i, scripter: nodes[i], retries: newRetryBudget()})
 	}
 	e.notifier = newNotifier(e)
 	return e, nil

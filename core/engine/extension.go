@@ -112,7 +112,7 @@ func (e *extension) send() {
 
 func (e *extension) completed(r transport.Result) {
 	a := e.acquisition
-	reply := e.node.decode(r)
+	reply := a.decode(e.node, r)
 	if reply.Status == revoked {
 		reply.Status = Refused
 		if holder := a.holder.Load(); holder != nil {

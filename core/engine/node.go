@@ -19,6 +19,7 @@ type node struct {
 	index    int
 	scripter core.Scripter
 	releases pendingReleases
+	retries  retryBudget
 }
 
 func (e *Engine) now() Instant { return e.transport.Now() }

@@ -31,6 +31,8 @@ type Reply struct {
 	Err    *core.NodeError // set if Status is Failed
 	SentAt Instant         // when the request was sent; the node ran it no earlier
 
+	isHolder bool // the script replied OK, although Status is Failed if too few replicas have acknowledged that
+
 	// Set if Acquire returned OK.
 	Token int64 // the last of the tokens that the node issued
 	Slot  int   // -1 if the kind has no slots
@@ -58,8 +60,10 @@ func (n *node) decode(r transport.Result) Reply {
 	case count == 0, reply.Status < Refused, reply.Status > unfinished:
 		return failed(transport.UnexpectedReply(r.Value))
 	case reply.Status == OK && r.ReplicationErr != nil:
-		return failed(r.ReplicationErr)
+		reply = failed(r.ReplicationErr)
+		reply.isHolder = true
 	case reply.Status == OK:
+		reply.isHolder = true
 		reply.Token = fields[1]
 		if count > 2 {
 			reply.Slot = int(fields[2])

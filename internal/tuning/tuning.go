@@ -54,6 +54,12 @@ const (
 	MinBackoff = 10 * time.Millisecond
 	MaxBackoff = time.Second
 
+	// MaxSpeculativeReleases bounds the releases that are being retried on one node although it is not known to
+	// have granted the lock. They take about 10 MB, and cover what a hung server receives in its first 12 s.
+	// MaxSpeculativeFailures bounds how many of their retries fail per MaxBackoff, to one batch.
+	MaxSpeculativeReleases = 4 * MaxBatchSize * MaxBatchesInFlight
+	MaxSpeculativeFailures = MaxBatchSize
+
 	// MaxMessagesPerScript bounds the messages to holders that one script publishes, because the server
 	// does nothing else meanwhile. They take about a millisecond.
 	MaxMessagesPerScript = 1000
