@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/redlatch/redlatch"
+	"github.com/redlatch/redlatch/core"
 	"github.com/redlatch/redlatch/internal/tuning"
 	"github.com/redlatch/redlatch/tests/sim"
 )
@@ -125,6 +126,11 @@ func TestChecksDoNotPileUpOnAStalledServer(t *testing.T) {
 		w.nodes[0].Pause()
 		defer w.nodes[0].Resume()
 		time.Sleep(timeout)
-		wantBetween(w, "connections in use", inUse.Load(), 1, tuning.MaxChecksPerInterval)
+
+		most := int64(tuning.MaxChecksPerInterval)
+		if _, isBatched := adapt(p.conns)[0].(core.Pipeliner); isBatched {
+			most = 1
+		}
+		wantBetween(w, "connections in use", inUse.Load(), 1, most)
 	})
 }

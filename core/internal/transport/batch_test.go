@@ -140,6 +140,18 @@ func TestServerThatBreaksEveryConnectionIsTriedSparingly(t *testing.T) {
 	})
 }
 
+// The next call may be for a healthy shard.
+func TestBrokenConnectionsDoNotDelaySingleCalls(t *testing.T) {
+	fake.Run(t, func(t *testing.T) {
+		server := fake.NewNode()
+		server.On("work", fake.Disconnect)
+		for _, p := range sendMany(t, newNode(t, nil, server.Basic()), "key", tuning.MaxBrokenInARow) {
+			want.ErrorIs(t, p.wait().Err, io.EOF)
+		}
+		want.Equal(t, "time taken", fake.Now(), 0)
+	})
+}
+
 // A socketDeadlines client gives up at the context's deadline, but by its own timer, as redigo does.
 type socketDeadlines struct {
 	core.Scripter

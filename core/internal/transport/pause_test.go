@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/redlatch/redlatch/core"
+	"github.com/redlatch/redlatch/core/internal/transport"
 	"github.com/redlatch/redlatch/internal/testkit/fake"
 	"github.com/redlatch/redlatch/internal/testkit/want"
 	"github.com/redlatch/redlatch/observe"
@@ -63,7 +64,13 @@ func TestCallTimesOutInAProcessThatKeepsPausing(t *testing.T) {
 			pauseAfter(time.Duration(i)*time.Second+ms, server)
 		}
 
-		want.ErrorIs(t, callErr(t, newNode(t, nil, server)), core.ErrTimeout)
+		node := newNode(t, nil, server)
+		p := send(t, node, "key")
+		fake.Sleep(5500 * ms)
+		want.NoError(t, node.LatestFailure())
+		want.Equal(t, "time of the last retransmission", server.Last("work").At, 5*time.Second)
+
+		want.ErrorIs(t, p.wait().Err, core.ErrTimeout)
 		want.Equal(t, "time taken", fake.Now(), 6*time.Second)
 	})
 }
@@ -80,5 +87,41 @@ func TestPausesAddAtMostOneTimeoutToACallWithItsOwnDeadline(t *testing.T) {
 		c.Deadline = time.Now().Add(10 * time.Second)
 		want.ErrorIs(t, start(newNode(t, nil, server), c).wait().Err, core.ErrTimeout)
 		want.Equal(t, "time taken", fake.Now(), 13*time.Second)
+	})
+}
+
+func TestRetryAfterAPauseKeepsItsDeadlineAndIsRetransmitted(t *testing.T) {
+	fake.Run(t, func(t *testing.T) {
+		server := fake.NewNode()
+		server.On("work", fake.After(100*ms, fake.Error("pool timeout")), fake.Hang, fake.OK)
+		pauseAfter(ms, server)
+		want.NoError(t, callErr(t, newNode(t, nil, server)))
+		want.Equal(t, "sends", server.Millis("work"), []int{0, 100, 1100})
+	})
+}
+
+func TestLateReplyToACompletedBatchIsNoPause(t *testing.T) {
+	fake.Run(t, func(t *testing.T) {
+		server := fake.NewNode()
+		server.On("work", fake.After(time.Minute, fake.OK), fake.OK)
+		group := newGroup(t, nil, server)
+		result := call(t, group.Nodes()[0])
+		want.Equal(t, "StrayCopy", result.StrayCopy, true)
+
+		fake.Sleep(time.Minute)
+		want.Equal(t, "pause", group.PausedSince(result.SentAt), 0)
+	})
+}
+
+func TestUnansweredCheckIsForgottenEvenAfterAPause(t *testing.T) {
+	fake.Run(t, func(t *testing.T) {
+		server := fake.NewNode()
+		server.On("work", fake.Hang)
+		node := newNode(t, nil, server)
+		pauseAfter(ms, server)
+
+		want.ErrorIs(t, node.SendAndWait(transport.CheckLane, newCall(t, "key")).Err, core.ErrTimeout)
+		want.Equal(t, "sends", server.Count("work"), 1)
+		want.Equal(t, "time for which the node has owed a response", node.UnresponsiveFor(), 0)
 	})
 }
