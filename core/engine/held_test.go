@@ -152,16 +152,18 @@ func TestLeaseIsLostWhenTheLockIsMissing(t *testing.T) {
 }
 
 func TestRevokedLockIsKeptUntilTheHolderReleasesIt(t *testing.T) {
-	fake.Run(t, func(t *testing.T) {
-		node := fake.NewNode()
-		node.On("extend", fake.Revoked)
-		lease := fake.Lock(t, newMutex(t, nil, node))
-		want.Equal(t, "end of the lease", awaitEnd(t, lease), 10*time.Second)
+	for script, end := range map[string]time.Duration{"check": time.Second, "extend": 10 * time.Second} {
+		fake.Subtest(t, script, func(t *testing.T) {
+			node := fake.NewNode()
+			node.On(script, fake.Revoked)
+			lease := fake.Lock(t, newMutex(t, nil, node))
+			want.Equal(t, "end of the lease", awaitEnd(t, lease), end)
 
-		fake.Sleep(5 * time.Second)
-		want.ErrorIs(t, lease.Release(t.Context()), core.ErrLost, core.ErrRevoked)
-		want.Equal(t, "releases", node.Millis("release"), []int{15000})
-	})
+			fake.Sleep(15*time.Second - end)
+			want.ErrorIs(t, lease.Release(t.Context()), core.ErrLost, core.ErrRevoked)
+			want.Equal(t, "releases", node.Millis("release"), []int{15000})
+		})
+	}
 }
 
 func TestConfirm(t *testing.T) {

@@ -68,6 +68,7 @@ const defaultValidity = 29698 * ms
 
 // The positions of some arguments of the scripts, for fake.Call.Arg.
 const (
+	acquireMode   = 2
 	acquireTTL    = 3
 	acquireTokens = 5
 	acquireEntry  = 6

@@ -119,6 +119,72 @@ func TestTicketIsPassedOnUntilItsQueueEntryWouldHaveExpired(t *testing.T) {
 	})
 }
 
+func TestTicketIsNotPassedToACallerWithAnotherWeight(t *testing.T) {
+	fake.Run(t, func(t *testing.T) {
+		node := fake.NewNode()
+		node.On("acquire", fake.Queue(7))
+		s := semaphore.New(fake.NewEngine(t, nil, node), "s", 2)
+		fake.Go(fake.Timeout(t, ms), s.LockerN(1).Lock)
+		fake.Go(t.Context(), s.LockerN(1).Lock)
+		fake.Go(t.Context(), s.LockerN(2).Lock)
+
+		fake.Sleep(ms)
+		want.Equal(t, "mode of the third caller", node.Last("acquire").Arg(acquireMode), "2/2")
+		want.Equal(t, "its ticket", node.Last("acquire").Arg(acquireTicket), "")
+	})
+}
+
+func TestCallersOfFreePermitsAreNotReportedAsWaiting(t *testing.T) {
+	fake.Run(t, func(t *testing.T) {
+		var events fake.Events
+		node := fake.NewNode()
+		node.On("acquire", fake.After(ms, grant), fake.After(2*ms, grant))
+		permit := semaphore.New(fake.NewEngine(t, &core.Options{Observer: events.Observe}, node), "s", 2).LockerN(1)
+		fake.Go(t.Context(), permit.Lock)
+		fake.Lock(t, permit)
+		want.Equal(t, "events", events.Summary(observe.Waiting, observe.Acquired), []string{"acquired", "acquired"})
+	})
+}
+
+func TestPollingIsNotLeftToACallerThatHasNoTicket(t *testing.T) {
+	fake.Run(t, func(t *testing.T) {
+		node := fake.NewNode()
+		node.On("acquire", fake.Hang, fake.Queue(1), grant)
+		permit := semaphore.New(fake.NewEngine(t, nil, node.Basic()), "s", 2).LockerN(1)
+		first := fake.Go(t.Context(), permit.Lock)
+		fake.Go(t.Context(), permit.Lock)
+
+		first.Lease(t)
+		want.Equal(t, "time taken", fake.Now(), tuning.UnsubscribedPollInterval)
+	})
+}
+
+func TestFailedRefreshOfAQueueEntryIsRetriedAtTheNextPoll(t *testing.T) {
+	fake.Run(t, func(t *testing.T) {
+		node := fake.NewNode()
+		refreshes := make(chan time.Duration, 10)
+		node.On("acquire", fake.Queue(1), fake.Queue(2), func(c fake.Call) any {
+			if c.Arg(acquireTicket) == "1" {
+				return fake.Queue(1)(c)
+			}
+			refreshes <- c.At
+			return fake.Loading(c)
+		})
+		permit := semaphore.New(fake.NewEngine(t, nil, node.Basic()), "s", 2).LockerN(1)
+		fake.Go(t.Context(), permit.Lock)
+		fake.Go(t.Context(), permit.Lock)
+
+		failedAt, retriedAt := <-refreshes, <-refreshes
+		want.Equal(t, "time until the retry", retriedAt-failedAt, tuning.UnsubscribedPollInterval)
+	})
+}
+
+func TestLockWithoutRoomForOneHolderIsInvalid(t *testing.T) {
+	spec := redlock.MutexSpec()
+	spec.Capacity = 0
+	want.ErrorIs(t, fake.NewEngine(t, nil, fake.NewNode()).NewResource(&spec, "m").Err(), core.ErrInvalid)
+}
+
 func TestOneFailureDoesNotCostAShortTTLItsPosition(t *testing.T) {
 	fake.Run(t, func(t *testing.T) {
 		node := fake.NewNode()

@@ -157,12 +157,14 @@ func TestExtensionNeedsReplicasButReleaseDoesNot(t *testing.T) {
 	fake.Run(t, func(t *testing.T) {
 		node := fake.NewNode()
 		node.SetReplicas(1)
-		lease := fake.Lock(t, newMutex(t, &core.Options{MinReplicas: 1}, node))
+		m := newMutex(t, &core.Options{MinReplicas: 1}, node)
+		lease, fixed := fake.Lock(t, m), fake.Lock(t, withTTL(m, time.Minute))
 		want.NoError(t, lease.Confirm(t.Context()))
 
 		node.SetReplicas(0)
 		fake.Sleep(time.Second)
 		want.ErrorContains(t, lease.Confirm(t.Context()), "NOREPLICAS")
+		want.ErrorContains(t, fixed.Confirm(t.Context()), "NOREPLICAS")
 		want.Equal(t, "deadline", validUntil(lease), defaultValidity)
 
 		want.NoError(t, lease.Release(t.Context()))

@@ -189,6 +189,7 @@ func TestFailedAttemptIsReleasedOnlyIfItMayHaveRun(t *testing.T) {
 		"proxy error":           {[]fake.Handler{fake.Error("ERR Connection timed out")}, []int{0}},
 		"no reply":              {[]fake.Handler{fake.Hang}, []int{3000}},
 		"lost copy and refusal": {[]fake.Handler{fake.Disconnect, fake.Refuse}, []int{0}},
+		"earlier lost copy":     {[]fake.Handler{fake.Disconnect, fake.Unfinished, fake.Refuse}, []int{0}},
 	} {
 		fake.Subtest(t, name, func(t *testing.T) {
 			node := fake.NewNode()
@@ -201,6 +202,18 @@ func TestFailedAttemptIsReleasedOnlyIfItMayHaveRun(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestReleaseDoesNotOvertakeTheRestOfAnUnfinishedAcquire(t *testing.T) {
+	fake.Run(t, func(t *testing.T) {
+		node := fake.NewNode()
+		node.On("acquire", fake.Unfinished, fake.After(50*ms, grant))
+		_, err := newMutex(t, nil, node).TryLock(fake.Timeout(t, ms))
+		want.ErrorIs(t, err, context.DeadlineExceeded)
+
+		fake.Sleep(time.Second)
+		want.Equal(t, "releases", node.Millis("release"), []int{50})
+	})
 }
 
 func TestTryLockFollowsTheReleaseOfACanceledAttempt(t *testing.T) {

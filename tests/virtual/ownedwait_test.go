@@ -110,6 +110,17 @@ func TestOwnersInOneProcessShareAQueueEntry(t *testing.T) {
 	})
 }
 
+func TestOwnersInOneProcessShareAReadOfTheHolder(t *testing.T) {
+	run(t, 1, func(w *world) {
+		p := w.newProcess()
+		w.own(p, "holder", time.Minute)
+		p.inject("read", always, delayReply(150*ms))
+		w.waitAs(p, "alice")
+		w.waitAs(p, "bob")
+		wantEqual(w, "reads", p.calls("read"), 1)
+	})
+}
+
 func TestAcquireDoesNotWaitForItsOwnOwner(t *testing.T) {
 	for name, numProcesses := range map[string]int{"one process": 1, "several processes": 3} {
 		t.Run(name, func(t *testing.T) {
@@ -244,6 +255,13 @@ func TestOwnerLeavesTheQueueOfANodeThatItDidNotGet(t *testing.T) {
 
 		alice.acquired(2 * claimWindow)
 		wantEqual(w, "queue entries", len(w.nodes[2].queue(mutex)), 0)
+	})
+}
+
+func TestShortTTLDoesNotRunOutWhileAnOwnerWaitsForTheLastNode(t *testing.T) {
+	run(t, 3, func(w *world) {
+		w.nodes[0].storeForeignHolder(mutex, time.Minute)
+		w.mustSucceed(errorOf(w.newProcess().owned().Acquire(w.ctx, "alice", 80*ms, nil)))
 	})
 }
 

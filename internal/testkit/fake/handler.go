@@ -25,9 +25,10 @@ const Token = 1000
 
 // The replies of the scripts that work on a lock; see core/engine/lua/prelude.lua.
 var (
-	OK      = Reply(int(engine.OK))
-	Refuse  = Reply(int(engine.Refused))
-	Revoked = Reply(3)
+	OK         = Reply(int(engine.OK))
+	Refuse     = Reply(int(engine.Refused))
+	Revoked    = Reply(3)
+	Unfinished = Reply([]any{4})
 )
 
 // Failures of the server and of the network.
