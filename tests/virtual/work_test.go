@@ -73,6 +73,7 @@ func TestCostOfACallDoesNotDependOnOtherHolders(t *testing.T) {
 				time.Sleep(cadence)
 				w.release(first, second)
 				w.wantShortScripts(ordinaryCall)
+				wantEqual(w, "some of the others were removed", len(w.nodes[0].holders(k)) < others, ttl == 0)
 			}, 1)
 		})
 	}
@@ -104,6 +105,11 @@ func TestExpiredHoldersAreRemovedBeforeOthersTakeTheirPlace(t *testing.T) {
 		w.nodes[0].storeHolders(permit, 100, 0)
 		w.tryLock(w.newProcess().permits(50, 100))
 		wantBetween(w, "stored permits", len(w.nodes[0].holders(permit)), 51, 100)
+	})
+	runNamed(t, "a holder that lacks one of its permits", 1, func(w *world) {
+		w.nodes[0].do("ZADD", permit.holdersKey, "1", "expired", "1", "#3:expired")
+		w.tryLock(w.newProcess().permit())
+		wantEqual(w, "stored permits", len(w.nodes[0].holders(permit)), 1)
 	})
 }
 
@@ -161,6 +167,19 @@ func TestHandOverIsBounded(t *testing.T) {
 		w.tryLock(w.newProcess().permits(1, 2000))
 		wantEqual(w, "permits", len(w.nodes[0].holders(permit)), 1201)
 		w.wantShortScripts(300 + ordinaryCall)
+	})
+	runNamed(t, "expired holders of many permits", 1, func(w *world) {
+		p := w.newProcess()
+		w.lock(p.permits(1, 2000)) // keeps the key from expiring
+		for range 3 {
+			w.lock(w.withTTL(p.permits(200, 2000), time.Second))
+		}
+		time.Sleep(2 * time.Second)
+
+		w.nodes[0].storeWaiters(permit, "1/2000", 3, time.Minute)
+		w.tryLock(p.permits(1, 2000))
+		wantEqual(w, "permits", len(w.nodes[0].holders(permit)), 5)
+		w.wantShortScripts(2*200 + ordinaryCall)
 	})
 }
 
