@@ -108,6 +108,7 @@ func TestExpiredHoldersAreRemovedBeforeOthersTakeTheirPlace(t *testing.T) {
 	})
 	runNamed(t, "a holder that lacks one of its permits", 1, func(w *world) {
 		w.nodes[0].do("ZADD", permit.holdersKey, "1", "expired", "1", "#3:expired")
+		w.nodes[0].do("PEXPIRE", permit.holdersKey, "60000")
 		w.tryLock(w.newProcess().permit())
 		wantEqual(w, "stored permits", len(w.nodes[0].holders(permit)), 1)
 	})
