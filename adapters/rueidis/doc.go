@@ -26,8 +26,11 @@
 //
 // The client follows the failovers of Sentinel and Redis Cluster. But if a DNS name or a proxy moves to a new
 // primary, it keeps its shared connection to the old one. After the first READONLY, the adapter therefore uses
-// the blocking pool, and closes one of its connections for each further READONLY. The application's own commands
-// recover only if ConnLifetime is set.
+// the blocking pool. For 5 s after each further READONLY, it closes every connection that it uses, which gets rid of
+// the stale ones. The application's own commands recover only if ConnLifetime is set.
+//
+// With DisableAutoPipelining, set ConnLifetime for the locks too. The adapter cannot close that client's stale
+// connections, so it returns to one every 5 s. Leases survive, but the calls that meet it fail or read old data.
 //
 // With DisableRetry, a failover can look like a closed client, which ends waiting calls with ErrClosed.
 //

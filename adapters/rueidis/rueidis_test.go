@@ -6,6 +6,7 @@ import (
 	"crypto/tls"
 	"errors"
 	"net"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -89,11 +90,11 @@ func TestDeadlineDoesNotCloseTheSharedConnection(t *testing.T) {
 	}
 }
 
-func TestConnectionToAReplicaIsNotUsedAgain(t *testing.T) {
-	for reply, wantDials := range map[string]int{
-		"READONLY You can't write": 2,
-		"ERR Error running script (call to f_1): @user_script:1: -READONLY You can't write": 2,
-		"OOM command not allowed": 0,
+func TestConnectionToAReplicaIsReplaced(t *testing.T) {
+	for reply, wantDials := range map[string][]int{
+		"READONLY You can't write": {0, 1, 1, 2},
+		"ERR Error running script (call to f_1): @user_script:1: -READONLY You can't write": {0, 1, 1, 2},
+		"OOM command not allowed": {0, 0, 0, 0},
 	} {
 		p, err := proxy.Start(conformance.Addrs(t)[0])
 		if err != nil {
@@ -103,14 +104,17 @@ func TestConnectionToAReplicaIsNotUsedAgain(t *testing.T) {
 		s := adapter.New(newClient(t, p.Addr(), rueidis.ClientOption{PipelineMultiplex: -1}))
 		before := p.Stats().Accepted
 
-		// The first call uses the shared connection, which is already open.
-		for range 3 {
+		// The first call uses the shared connection, which is already open. The second opens one in the pool, and the
+		// third closes that.
+		var dials []int
+		for range wantDials {
 			_, err := s.Eval(context.Background(), "return {err = ARGV[1]}", []string{"k"}, []string{reply})
 			if err == nil || !strings.Contains(err.Error(), reply) {
 				t.Errorf("Eval() = %v, want %s", err, reply)
 			}
+			dials = append(dials, p.Stats().Accepted-before)
 		}
-		if dials := p.Stats().Accepted - before; dials != wantDials {
+		if !slices.Equal(dials, wantDials) {
 			t.Errorf("after %q, the client has opened %d connections, want %d", reply, dials, wantDials)
 		}
 	}
@@ -136,6 +140,13 @@ func newWatchedClient(t *testing.T, mode rueidis.ClientMode) *watchedClient {
 }
 
 func (c *watchedClient) Mode() rueidis.ClientMode { return c.mode }
+
+func (c *watchedClient) DoMulti(ctx context.Context, cmds ...rueidis.Completed) []rueidis.RedisResult {
+	if c.mode == rueidis.ClientModeCluster && cmds[len(cmds)-1].Commands()[0] == "WAIT" {
+		panic("a cluster client may send WAIT to another server than the writes")
+	}
+	return c.Client.DoMulti(ctx, cmds...)
+}
 
 type watchedConn struct {
 	net.Conn

@@ -19,6 +19,10 @@ import (
 	"github.com/redlatch/redlatch/core"
 )
 
+// drainPeriod is how long connections are closed after their use, once one has led to a replica. It is longer than
+// the delay between retries, so that each retry gets rid of one stale connection.
+const drainPeriod = 5 * time.Second
+
 // A Scripter runs scripts through a valkey-go client. It is safe for concurrent use.
 type Scripter struct {
 	client valkey.Client
@@ -27,6 +31,9 @@ type Scripter struct {
 	// address has moved to a new primary. The client never replaces that connection, and the adapter cannot, so
 	// all later calls use the blocking pool.
 	sharedIsStale atomic.Bool
+
+	// lastReadOnly is when a connection from the blocking pool last led to a replica, or nil if none has.
+	lastReadOnly atomic.Pointer[time.Time]
 }
 
 var _ interface {
@@ -66,8 +73,7 @@ func (s *Scripter) Pipeline(ctx context.Context, calls []core.Call) ([]any, erro
 		return nil, err
 	}
 	if s.sharedIsStale.Load() {
-		build := func() []valkey.Completed { return s.commands(calls, blocking) }
-		return s.decode(ctx, calls, s.doUnshared(ctx, build))
+		return s.decode(ctx, calls, s.doUnshared(ctx, s.commands(calls, blocking)))
 	}
 
 	results := s.client.DoMulti(context.WithoutCancel(ctx), s.commands(calls, shared)...)
@@ -82,10 +88,8 @@ func (s *Scripter) Pipeline(ctx context.Context, calls []core.Call) ([]any, erro
 func (s *Scripter) PipelineAndWait(
 	ctx context.Context, calls []core.Call, replicas int, timeout time.Duration,
 ) ([]any, int, error) {
-	results := s.doUnshared(ctx, func() []valkey.Completed {
-		wait := s.client.B().Wait().Numreplicas(int64(replicas)).Timeout(timeout.Milliseconds()).Build()
-		return append(s.commands(calls, blocking), wait)
-	})
+	wait := s.client.B().Wait().Numreplicas(int64(replicas)).Timeout(timeout.Milliseconds()).Build()
+	results := s.doUnshared(ctx, append(s.commands(calls, blocking), wait))
 	replies, err := s.decode(ctx, calls, results)
 	if err != nil {
 		return nil, 0, err
@@ -97,19 +101,22 @@ func (s *Scripter) PipelineAndWait(
 	return replies, int(acknowledged), err
 }
 
-// doUnshared sends blocking commands on one connection that nothing else is using. The client recycles the commands
-// that it has sent, so build must return new ones each time.
-func (s *Scripter) doUnshared(ctx context.Context, build func() []valkey.Completed) []valkey.ValkeyResult {
-	// A cluster client would follow a redirect with the script alone, and leave WAIT on the first server.
-	if s.isCluster() {
-		return s.doAndClose(ctx, build())
+// doUnshared sends blocking commands on one connection that nothing else is using.
+func (s *Scripter) doUnshared(ctx context.Context, cmds []valkey.Completed) (results []valkey.ValkeyResult) {
+	switch lastReadOnly := s.lastReadOnly.Load(); {
+	case s.isCluster():
+		// DoMulti would follow a redirect with the script alone, and leave WAIT on the first server.
+		results = s.doAndClose(ctx, cmds)
+	case lastReadOnly != nil && time.Since(*lastReadOnly) < drainPeriod:
+		// The pool has connections to a former primary, which DoMulti would put back.
+		results = s.doAndClose(ctx, cmds)
+	default:
+		results = s.client.DoMulti(ctx, cmds...)
 	}
 
-	results := s.client.DoMulti(ctx, build()...)
 	if slices.ContainsFunc(results, isReadOnly) {
-		// The connection leads to a replica, but only a dedicated one can be closed. The pool hands out its most
-		// recently used connection first, so this either gets rid of a stale one or reaches the primary.
-		return s.doAndClose(ctx, build())
+		now := time.Now()
+		s.lastReadOnly.Store(&now)
 	}
 	return results
 }
