@@ -81,6 +81,7 @@ function replace(holder, successor, ttl)
     redis.call('ZADD', holdersKey, expiry, permitName(successor, n))
     if successor ~= holder then redis.call('ZREM', holdersKey, permitName(holder, n)) end
   end
+  keepKey(holdersKey, ttl) -- again; see replace in holderset.lua
 
   local slot = redis.call('ZSCORE', slotsKey, holder)
   if slot and successor ~= holder then

@@ -118,6 +118,28 @@ func TestShortLivedHolderShortensNoKeyOfASharedLock(t *testing.T) {
 	}
 }
 
+// A real server deletes a key at once if its new TTL ends while PEXPIRE runs. A semaphore that was then stored without
+// a TTL would be taken for the application's data from then on.
+func TestKeyThatExpiresDuringAScriptGetsATTLAgain(t *testing.T) {
+	const firstTTLEndsAtOnce = `
+		local hasExpired = false
+		local redis = {call = function(command, ...)
+			if command ~= 'PEXPIRE' or hasExpired then return redis.call(command, ...) end
+			hasExpired = true
+			return redis.call('DEL', KEYS[1])
+		end}
+	`
+	runKinds(t, allKinds, func(w *world, k kind) {
+		p := w.newProcess()
+		p.inject("release", once, func(b batch) ([]any, error) {
+			b.calls[0].source = firstTTLEndsAtOnce + b.calls[0].source
+			return b.send()
+		})
+		w.release(w.lock(redlatch.HoldAtLeast(k.lock(p), time.Second)))
+		wantBetween(w, "the TTL", w.nodes[0].ttl(k.holdersKey), ms, time.Second)
+	}, 1)
+}
+
 func TestApplicationsKeyWithoutATTLSurvives(t *testing.T) {
 	for keyType, commands := range map[string]struct{ write, read string }{
 		"string":     {"SET m data", "GET m"},

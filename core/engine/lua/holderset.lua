@@ -27,6 +27,9 @@ local function replace(holder, successor, ttl)
   keepKey(holdersKey, ttl)
   redis.call('ZADD', holdersKey, integer(nowMillis() + ttl), successor)
   if successor ~= holder then redis.call('ZREM', holdersKey, holder) end -- a kind may have redefined evict
+
+  -- In the key's last millisecond, the first PEXPIRE may have deleted it. ZADD has then created it without a TTL.
+  keepKey(holdersKey, ttl)
 end
 
 local function nextExpiry()
