@@ -26,7 +26,7 @@ type delegate struct {
 
 	// Engine.mu guards these fields.
 	ticket       queueTicket // of the last attempt that was queued; a replacement inherits it
-	askedAt      time.Time   // when the attempt in flight began, or zero; a replacement inherits it
+	attemptStart time.Time   // when the attempt in flight began, or zero; a replacement inherits it
 	refreshAt    time.Time   // polls may be postponed until then; see pollPostponement
 	hadSlowGrant bool        // some attempt, however long ago, was granted with less than MinValidity left
 }
@@ -129,8 +129,8 @@ func (d *delegate) beginAttempt() {
 	defer engine.mu.Unlock()
 
 	now := time.Now()
-	if d.askedAt.IsZero() {
-		d.askedAt = now
+	if d.attemptStart.IsZero() {
+		d.attemptStart = now
 	}
 	d.refreshAt = now.Add(engine.queueEntryTTL() * tuning.QueueEntryRefreshPercent / 100)
 }
@@ -226,7 +226,7 @@ func (d *delegate) handleUnsuccessfulAttempt(reason error) {
 	if d.ctx.Err() != nil {
 		return
 	}
-	d.askedAt = time.Time{}
+	d.attemptStart = time.Time{}
 
 	if errors.Is(reason, core.ErrNotAcquired) {
 		d.ticket = queueTicket{d.waiter.Ticket(), time.Now().Add(q.resource.engine.queueEntryTTL())}

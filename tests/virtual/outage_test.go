@@ -219,6 +219,24 @@ func TestOutageOnABusyLockIsNotContention(t *testing.T) {
 	}, 1, 3)
 }
 
+func TestHungShardOfABusyLockIsNotContention(t *testing.T) {
+	run(t, 2, func(w *world) {
+		var cluster redisCluster
+		p := w.newProcessOn(func(conns []*conn) []core.Scripter {
+			cluster.shards = conns
+			return []core.Scripter{&cluster}
+		}, redlatch.Options{})
+		busy := p.Mutex(cluster.namesOn(0, 1)[0])
+		w.lock(busy)
+		call := w.wait(redlatch.Within(busy, 2*time.Second))
+
+		w.nodes[0].Pause()
+		time.Sleep(time.Second)
+		w.wantFree(p.Mutex(cluster.namesOn(1, 1)[0]))
+		w.wantError(call.result(time.Second), context.DeadlineExceeded, errNode, redlatch.ErrTimeout)
+	})
+}
+
 // Each caller has another TTL, so no attempt lasts long before it is replaced.
 func TestOutageIsNoticedAlthoughWaitersComeAndGo(t *testing.T) {
 	run(t, 1, func(w *world) {
