@@ -58,6 +58,8 @@ func TestEveryOperationOnAnInvalidLockFails(t *testing.T) {
 			"the hold time is 0s":             redlatch.HoldAtLeast(m, 0),
 			"at most 8760h":                   redlatch.HoldAtMost(m, 9000*time.Hour),
 			"the Locker is nil":               redlatch.WaitForReady(nil),
+			`lock "": invalid`:                redlatch.Within((*redlatch.Mutex)(nil), -1),
+			`lock "m": invalid`:               redlatch.Within(m, -1),
 		} {
 			wrapped := redlatch.WaitForReady(redlatch.Within(redlatch.HoldAtLeast(invalid, time.Second), time.Second))
 			for _, l := range []redlatch.Locker{invalid, wrapped} {

@@ -36,9 +36,13 @@ func TestNodeThatRefusedIsRepaired(t *testing.T) {
 func TestNodeThatForgotTheLockIsRepairedEachTime(t *testing.T) {
 	fake.Run(t, func(t *testing.T) {
 		m, nodes := newMutex(t, "extend", votes("yyn")...)
-		fake.Lock(t, m)
+		lease := fake.Lock(t, m)
 		fake.Sleep(25 * time.Second)
 		want.Equal(t, "attempts", nodes[2].Millis("acquire"), []int{0, 10000, 20000})
+
+		want.NoError(t, lease.HoldAtLeast(t.Context(), time.Minute))
+		fake.Sleep(time.Minute)
+		want.Equal(t, "TTL of a later repair", nodes[2].Last("acquire").Arg(acquireTTL), "30000")
 	})
 }
 

@@ -21,6 +21,7 @@ const (
 	validity = 29698 * ms
 
 	// The positions of some arguments of the acquire script, for fake.Call.Arg.
+	acquireTTL    = 3
 	acquireTokens = 5
 	acquireTicket = 8
 )

@@ -31,7 +31,7 @@ type Reply struct {
 	Err    *core.NodeError // set if Status is Failed
 	SentAt Instant         // when the request was sent; the node ran it no earlier
 
-	isHolder bool // the script replied OK, although Status is Failed if too few replicas have acknowledged that
+	isHolder bool // the script replied OK, whether or not enough replicas have acknowledged it
 
 	// Set if Acquire returned OK.
 	Token int64 // the last of the tokens that the node issued

@@ -55,7 +55,7 @@ const (
 	MaxBackoff = time.Second
 
 	// MaxSpeculativeReleases bounds the releases that are being retried on one node although it is not known to
-	// have granted the lock. They take about 10 MB, and cover what a hung server receives in its first 12 s.
+	// have granted the lock. It is four times the calls that are in flight when a server fails, and takes about 10 MB.
 	// MaxSpeculativeFailures bounds how many of their retries fail per MaxBackoff, to one batch.
 	MaxSpeculativeReleases = 4 * MaxBatchSize * MaxBatchesInFlight
 	MaxSpeculativeFailures = MaxBatchSize

@@ -151,8 +151,8 @@ func (p *prober) subscribe(ctx context.Context) error {
 // databases of a server fail together, so it uses database 0 where the user may.
 func (p *prober) findDuplicate(ctx context.Context) (node int, found bool) {
 	const script = `
-		local isKnown, maySelect = pcall(function() return redis.acl_check_cmd('SELECT', '0') end)
-		if maySelect or not isKnown then redis.pcall('SELECT', '0') end
+		local couldCheck, maySelect = pcall(function() return redis.acl_check_cmd('SELECT', '0') end)
+		if maySelect or not couldCheck then redis.pcall('SELECT', '0') end
 		redis.call('SET', KEYS[1], ARGV[1], 'NX', 'PX', 60000)
 		return redis.call('GET', KEYS[1])`
 
