@@ -26,11 +26,14 @@
 //
 // The client follows the failovers of Sentinel and Redis Cluster. But if a DNS name or a proxy moves to a new
 // primary, it keeps its shared connection to the old one. After the first READONLY, the adapter therefore uses
-// the blocking pool. For 5 s after each further READONLY, it closes every connection that it uses, which gets rid of
-// the stale ones. The application's own commands recover only if ConnLifetime is set.
+// the blocking pool. The application's own commands recover only if ConnLifetime is set.
 //
-// With DisableAutoPipelining, set ConnLifetime for the locks too. The adapter cannot close that client's stale
-// connections, so it returns to one every 5 s. Leases survive, but the calls that meet it fail or read old data.
+// After a READONLY from that pool, the adapter closes the next 1,000 connections that it uses. Each stale one fails a
+// call, so a lease with the default Expiry is at risk if more than about 30 are idle.
+//
+// Avoid DisableAutoPipelining if the address can move. The adapter cannot close such a client's stale connections, so
+// it goes on opening one for each batch, and meets a stale one after every 1,000. Leases survive that, but calls there
+// read old data until one fails.
 //
 // With DisableRetry, a failover can look like a closed client, which ends waiting calls with ErrClosed.
 //
@@ -42,8 +45,8 @@
 // # Options.MinReplicas on Redis Cluster
 //
 // Each acquisition, poll and extension then opens and closes a connection, because the client has no safe way to reuse
-// one. That costs a handshake, and on Linux ties up a local port for a minute. For more than about a hundred such calls
-// a second, use go-redis.
+// one. On loopback that makes locks four to five times slower, and on Linux each connection ties up a local port for a
+// minute. For more than about a hundred such calls a second, use go-redis.
 //
 // These calls do not follow redirects: just after a failover or a slot migration they fail with a temporary error,
 // until the client has reloaded its slot map.

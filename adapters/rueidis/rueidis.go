@@ -17,9 +17,9 @@ import (
 	"github.com/redlatch/redlatch/core"
 )
 
-// drainPeriod is how long connections are closed after their use, once one has led to a replica. It is longer than
-// the delay between retries, so that each retry gets rid of one stale connection.
-const drainPeriod = 5 * time.Second
+// drainCount is how many connections are closed after their use once one has led to a replica. A stale connection may
+// also answer without READONLY, so this is about as many as a blocking pool holds by default.
+const drainCount = 1000
 
 // A Scripter runs scripts through a rueidis client. It is safe for concurrent use.
 type Scripter struct {
@@ -30,8 +30,8 @@ type Scripter struct {
 	// all later calls use the blocking pool.
 	sharedIsStale atomic.Bool
 
-	// lastReadOnly is when a connection from the blocking pool last led to a replica, or nil if none has.
-	lastReadOnly atomic.Pointer[time.Time]
+	// leftToDrain is how many more connections from the blocking pool are closed after their use, if it is positive.
+	leftToDrain atomic.Int64
 }
 
 var _ interface {
@@ -101,20 +101,19 @@ func (s *Scripter) PipelineAndWait(
 
 // doUnshared sends blocking commands on one connection that nothing else is using.
 func (s *Scripter) doUnshared(ctx context.Context, cmds []rueidis.Completed) (results []rueidis.RedisResult) {
-	switch lastReadOnly := s.lastReadOnly.Load(); {
+	switch {
 	case s.isCluster():
 		// DoMulti would follow a redirect with the script alone, and leave WAIT on the first server.
 		results = s.doAndClose(ctx, cmds)
-	case lastReadOnly != nil && time.Since(*lastReadOnly) < drainPeriod:
-		// The pool has connections to a former primary, which DoMulti would put back.
+	case s.leftToDrain.Add(-1) >= 0:
+		// The pool may have connections to a former primary, which DoMulti would put back.
 		results = s.doAndClose(ctx, cmds)
 	default:
 		results = s.client.DoMulti(ctx, cmds...)
 	}
 
 	if slices.ContainsFunc(results, isReadOnly) {
-		now := time.Now()
-		s.lastReadOnly.Store(&now)
+		s.leftToDrain.Store(drainCount)
 	}
 	return results
 }

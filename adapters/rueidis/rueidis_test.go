@@ -120,11 +120,28 @@ func TestConnectionToAReplicaIsReplaced(t *testing.T) {
 	}
 }
 
-// A watchedClient claims to have the given mode, and counts the cleanups on its connections.
+func TestConnectionsAreReusedOnceThePoolIsDrained(t *testing.T) {
+	client := newWatchedClient(t, rueidis.ClientModeStandalone)
+	s := adapter.New(client)
+	before := client.dials.Load()
+
+	scripts := append([]string{"return {err = 'READONLY replica'}"}, slices.Repeat([]string{"return 1"}, 1100)...)
+	for _, script := range scripts {
+		calls := []core.Call{{Command: "EVAL", Script: script, Keys: []string{"k"}}}
+		if _, _, err := s.PipelineAndWait(ctx, calls, 0, time.Second); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if dials := client.dials.Load() - before; dials != 1001 {
+		t.Errorf("the client has opened %d connections, want 1,000 that were closed and one that is reused", dials)
+	}
+}
+
+// A watchedClient claims to have the given mode, and counts its connections and their cleanups.
 type watchedClient struct {
 	rueidis.Client
-	mode     rueidis.ClientMode
-	cleanups atomic.Int32
+	mode            rueidis.ClientMode
+	dials, cleanups atomic.Int32
 }
 
 func newWatchedClient(t *testing.T, mode rueidis.ClientMode) *watchedClient {
@@ -132,6 +149,7 @@ func newWatchedClient(t *testing.T, mode rueidis.ClientMode) *watchedClient {
 	c.Client = newClient(t, conformance.Addrs(t)[0], rueidis.ClientOption{
 		AlwaysPipelining: true, // only pipelining connections are cleaned up, and any may become one by chance
 		DialCtxFn: func(ctx context.Context, addr string, dialer *net.Dialer, _ *tls.Config) (net.Conn, error) {
+			c.dials.Add(1)
 			conn, err := dialer.DialContext(ctx, "tcp", addr)
 			return watchedConn{conn, &c.cleanups}, err
 		},
