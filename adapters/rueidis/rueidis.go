@@ -118,7 +118,8 @@ func (s *Scripter) doUnshared(ctx context.Context, cmds []rueidis.Completed) (re
 	return results
 }
 
-// doAndClose sends cmds on a dedicated connection, and closes it.
+// doAndClose sends cmds on a dedicated connection, and closes it. Except on a cluster, the client ignores ctx until it
+// has that connection.
 //
 // A dedicated connection must never be released to the pool. The client would clean it up with commands of its own,
 // and panic on one of its goroutines if the server refused them, as it does with BUSY or MISCONF.

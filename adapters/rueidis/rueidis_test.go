@@ -125,15 +125,17 @@ func TestConnectionsAreReusedOnceThePoolIsDrained(t *testing.T) {
 	s := adapter.New(client)
 	before := client.dials.Load()
 
-	scripts := append([]string{"return {err = 'READONLY replica'}"}, slices.Repeat([]string{"return 1"}, 1100)...)
+	const readOnly = "return {err = 'READONLY replica'}"
+	scripts := slices.Repeat([]string{"return 1"}, 1100)
+	scripts[10], scripts[20] = readOnly, readOnly // the second starts the count again
 	for _, script := range scripts {
 		calls := []core.Call{{Command: "EVAL", Script: script, Keys: []string{"k"}}}
 		if _, _, err := s.PipelineAndWait(ctx, calls, 0, time.Second); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if dials := client.dials.Load() - before; dials != 1001 {
-		t.Errorf("the client has opened %d connections, want 1,000 that were closed and one that is reused", dials)
+	if dials := client.dials.Load() - before; dials != 1011 {
+		t.Errorf("the client has opened %d connections, want 1,010 that were closed and one that is reused", dials)
 	}
 }
 

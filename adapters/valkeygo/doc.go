@@ -28,10 +28,10 @@
 //
 // The client follows the failovers of Sentinel and Redis Cluster. But if a DNS name or a proxy moves to a new
 // primary, it keeps its shared connection to the old one. After the first READONLY, the adapter therefore uses
-// the blocking pool. The application's own commands recover only if ConnLifetime is set.
+// the blocking pool. The application's own commands recover only if ConnLifetime is set, in versions that have it.
 //
-// After a READONLY from that pool, the adapter closes the next 1,000 connections that it uses. Each stale one fails a
-// call, so a lease with the default Expiry is at risk if more than about 30 are idle.
+// After a READONLY from that pool, the adapter closes the next 1,000 connections that it uses. Each stale one can fail
+// a call, so a lease with the default Expiry is at risk if more than about 30 are idle.
 //
 // Avoid DisableAutoPipelining if the address can move. The adapter cannot close such a client's stale connections, so
 // it goes on opening one for each batch, and meets a stale one after every 1,000. Leases survive that, but calls there
