@@ -59,7 +59,7 @@ func (s *Scripter) Refresh() {
 // vanished, so it gives up after reloadTimeout and lets the next Refresh pick again. ReloadState cannot be
 // canceled: it would dial that server for 25 s, and block all other reloads meanwhile.
 func (s *Scripter) reloadSlotMap() {
-	defer ignorePanic()
+	defer logPanic()
 
 	// Unlike a deadline, cancellation does not interrupt a slow reply, which would cost a pooled connection.
 	ctx, cancel := context.WithCancel(context.Background())

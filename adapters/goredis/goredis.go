@@ -4,7 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"reflect"
+	"runtime/debug"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -173,9 +175,13 @@ func (s scriptSource) MarshalBinary() ([]byte, error) { return []byte(s), nil }
 
 func (s scriptSource) String() string { return fmt.Sprintf("<script of %d bytes>", len(s)) }
 
-// ignorePanic must be deferred on the adapter's own goroutines, where the application could not recover if one of its
-// hooks or connections panicked. They only reload and close, so nothing depends on their outcome.
-func ignorePanic() { _ = recover() }
+// logPanic must be deferred on the adapter's own goroutines, where the application could not recover if one of its
+// hooks or connections panicked. It needs to know, because a cluster client may never reload its slot map again.
+func logPanic() {
+	if p := recover(); p != nil {
+		slog.Error("redlatch: the go-redis client panicked", "panic", fmt.Sprint(p), "stack", string(debug.Stack()))
+	}
+}
 
 // poolExhaustedMessage is the text of redis.ErrPoolExhausted, which go-redis 9.7 does not export.
 const poolExhaustedMessage = "redis: connection pool exhausted"

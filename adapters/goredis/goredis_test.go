@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -219,19 +220,32 @@ func TestRedirectBeforeWaitIsTemporaryAndReloadsTheSlotMap(t *testing.T) {
 	}
 }
 
-func TestPanicDuringAReloadDoesNotEndTheProcess(t *testing.T) {
-	var reloads atomic.Int32
-	client := closeAfter(t, redis.NewClusterClient(&redis.ClusterOptions{Addrs: []string{unreachable}}))
-	client.OnNewNode(func(*redis.Client) {
-		reloads.Add(1)
-		panic("boom")
-	})
+// A lineWriter passes on each line of a log.
+type lineWriter chan string
 
-	s := goredis.New(client)
-	for deadline := time.Now().Add(10 * time.Second); reloads.Load() < 2; time.Sleep(time.Millisecond) {
-		if s.Refresh(); time.Now().After(deadline) {
-			t.Fatal("the slot map was not loaded again")
+func (w lineWriter) Write(line []byte) (int, error) {
+	w <- string(line)
+	return len(line), nil
+}
+
+func TestPanicDuringAReloadIsLogged(t *testing.T) {
+	logged := make(lineWriter, 1)
+	defer log.SetOutput(log.Writer())
+	log.SetOutput(logged) // the default slog logger writes there
+
+	client := closeAfter(t, redis.NewClusterClient(&redis.ClusterOptions{
+		Addrs:     []string{unreachable},
+		NewClient: func(*redis.Options) *redis.Client { panic("boom") },
+	}))
+	goredis.New(client).Refresh()
+
+	select {
+	case line := <-logged:
+		if !strings.Contains(line, "boom") {
+			t.Errorf("the log has %q, want the panic", line)
 		}
+	case <-time.After(10 * time.Second):
+		t.Error("nothing was logged")
 	}
 }
 

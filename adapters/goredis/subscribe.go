@@ -13,7 +13,7 @@ func (s *Scripter) Subscribe(ctx context.Context, channel string, ready func(), 
 
 	// Receive ignores cancellation, so interrupt it by closing the subscription.
 	stop := context.AfterFunc(ctx, func() {
-		defer ignorePanic()
+		defer logPanic()
 		_ = sub.Close()
 	})
 	defer stop()
