@@ -2,6 +2,7 @@ package conformance
 
 import (
 	"context"
+	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -52,11 +53,11 @@ func TestPassingRunListsSkippedCases(t *testing.T) {
 	opts := waive(allCases)
 	delete(opts.Waive, "Faults/HungMinority")
 
-	want := `: 0 of \d+ cases passed
+	want := fmt.Sprintf(`: 0 passed, 0 failed, %d skipped
   skipped \(a minority needs at least three servers\): Faults/HungMinority
   skipped \(waived: a reason\): Addresser/NamesTheServer, .*
 PASS
-`
+`, len(allCases))
 	if output := outputOfRun(t, opts); !regexp.MustCompile(want).MatchString(output) {
 		t.Errorf("got the output\n%s\nwant a match for\n%s", output, want)
 	}
@@ -66,7 +67,12 @@ func TestRunStopsIfAScripterCaseFails(t *testing.T) {
 	opts := waive(scripterCases)
 	delete(opts.Waive, "Scripter/ReplyTypes")
 
-	want := `failed: Scripter/ReplyTypes\n\s+skipped until the Scripter cases pass: the other \d+ cases\nFAIL\n`
+	want := fmt.Sprintf(`: 0 passed, 1 failed, %d skipped
+\s+skipped \(waived: a reason\): .*
+\s+failed: Scripter/ReplyTypes
+\s+skipped until the Scripter cases pass: the other \d+ cases
+FAIL
+`, len(allCases)-1)
 	if output := outputOfRun(t, opts); !regexp.MustCompile(want).MatchString(output) {
 		t.Errorf("got the output\n%s\nwant a match for\n%s", output, want)
 	}

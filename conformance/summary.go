@@ -58,7 +58,13 @@ func (s *summary) add(name string, test *skipRecorder) {
 func (s *summary) String() string {
 	list := func(names []string) string { return strings.Join(slices.Sorted(slices.Values(names)), ", ") }
 
-	lines := []string{fmt.Sprintf("%d of %d cases passed", s.passed, len(allCases))}
+	skipped := s.notRun
+	for _, names := range s.skipped {
+		skipped += len(names)
+	}
+
+	// scripts/conformance.sh reads the first line.
+	lines := []string{fmt.Sprintf("%d passed, %d failed, %d skipped", s.passed, len(s.failed), skipped)}
 	for _, reason := range slices.Sorted(maps.Keys(s.skipped)) {
 		lines = append(lines, fmt.Sprintf("skipped (%s): %s", reason, list(s.skipped[reason])))
 	}
