@@ -153,7 +153,8 @@ func Addrs(t *testing.T) []string {
 	t.Helper()
 	addrs := strings.Fields(strings.ReplaceAll(os.Getenv("REDLATCH_ADDRS"), ",", " "))
 	if len(addrs) == 0 {
-		t.Fatal(`this test needs servers: set REDLATCH_ADDRS to host:port,host:port,..., or run "make test"`)
+		t.Fatal(`this test needs servers: set REDLATCH_ADDRS to host:port,host:port,..., ` +
+			`or run "redistest -n 3 -- go test"`)
 	}
 	return addrs
 }

@@ -30,6 +30,10 @@ type containerBackend struct{}
 
 func (containerBackend) check(_ context.Context, req request) error {
 	engine, err := findEngine()
+	if errors.Is(err, errRemoteEngine) {
+		return fmt.Errorf("%w\nStart the servers yourself, and pass their addresses to conformance.Run, "+
+			"or in REDLATCH_ADDRS to a test that calls conformance.Addrs", err)
+	}
 	if err != nil {
 		return fmt.Errorf("%w\nStart Docker, or set REDLATCH_SERVERS=process to use an installed redis-server", err)
 	}
@@ -64,6 +68,13 @@ type engine struct {
 	hostNetwork bool // containers can share this machine's loopback interface
 }
 
+// errRemoteEngine means that servers would listen on another machine's loopback interface, out of our reach.
+var errRemoteEngine = errors.New("the container engine is not local")
+
+func isRemote(host string) bool {
+	return host != "" && !strings.HasPrefix(host, "unix:") && !strings.HasPrefix(host, "npipe:")
+}
+
 var findEngine = sync.OnceValues(func() (engine, error) {
 	// Inside a container, testcontainers-go would otherwise connect through the default gateway.
 	setDefaultEnv("TESTCONTAINERS_HOST_OVERRIDE", "127.0.0.1")
@@ -83,13 +94,13 @@ var findEngine = sync.OnceValues(func() (engine, error) {
 	})
 
 	requested := os.Getenv("DOCKER_HOST")
-	switch {
+	switch host := cmp.Or(requested, found.host); {
+	case isRemote(host):
+		return engine{}, fmt.Errorf("%w: %s", errRemoteEngine, host)
 	case err != nil:
 		return engine{}, fmt.Errorf("no container engine is running: %w", err)
 	case requested != "" && requested != found.host: // testcontainers-go fell back to another engine
 		return engine{}, fmt.Errorf("no container engine is running at %s", requested)
-	case !strings.HasPrefix(found.host, "unix:") && !strings.HasPrefix(found.host, "npipe:"):
-		return engine{}, fmt.Errorf("the container engine at %s is not local", found.host)
 	}
 	return found, nil
 })

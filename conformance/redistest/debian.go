@@ -38,7 +38,8 @@ func (b debianBackend) check(ctx context.Context, req request) error {
 	official := cmp.Or(req.image, Redis80)
 	suite, ok := debianSuites[official]
 	if !ok {
-		return fmt.Errorf("cannot build %s; want one of %v", official, slices.Sorted(maps.Keys(debianSuites)))
+		return fmt.Errorf("cannot build %s, only %v\nTo pull it instead, set REDLATCH_SERVERS=containers",
+			official, slices.Sorted(maps.Keys(debianSuites)))
 	}
 	if err := b.containerBackend.check(ctx, req); err != nil {
 		return err
@@ -56,7 +57,8 @@ func (b debianBackend) check(ctx context.Context, req request) error {
 	server, _ := official.split()
 	build := exec.CommandContext(ctx, "sh", "-c", buildScript, "images.sh", name, suite, server)
 	if output, err := build.CombinedOutput(); err != nil {
-		return fmt.Errorf("building %s: %v\n%s", name, err.Error(), output)
+		return fmt.Errorf("building %s: %v\n%sTo pull it instead, set REDLATCH_SERVERS=containers",
+			name, err.Error(), output)
 	}
 	return nil
 }

@@ -9,14 +9,27 @@ import (
 )
 
 // A process looks for the engine only once, so this test runs TestConformance in a new one.
-func TestMissingEngineFailsTheTest(t *testing.T) {
+func TestUnusableEngineFailsTheTest(t *testing.T) {
 	t.Parallel()
-	test := exec.Command(os.Args[0], "-test.run=^TestConformance$")
-	test.Env = append(os.Environ(), "REDLATCH_SERVERS=", "CI=", "DOCKER_HOST=unix:///no/such/engine")
+	for host, advice := range map[string]string{
+		"unix:///no/such/engine": "Start Docker",
+		"tcp://127.0.0.1:1":      "pass their addresses",
+	} {
+		test := exec.Command(os.Args[0], "-test.run=^TestConformance$")
+		test.Env = append(os.Environ(), "REDLATCH_SERVERS=containers", "CI=", "DOCKER_HOST="+host,
+			"REDLATCH_IMAGE=127.0.0.1:1/never-pulled")
 
-	output, err := test.CombinedOutput()
-	if err == nil || !strings.Contains(string(output), "Start Docker") {
-		t.Errorf("the test returned %v; want a failure with advice. Its output:\n%s", err, output)
+		output, err := test.CombinedOutput()
+		if err == nil || !strings.Contains(string(output), advice) {
+			t.Errorf("with %s, the test returned %v; want a failure with %q. Its output:\n%s", host, err, advice, output)
+		}
+	}
+}
+
+func TestUsersGetContainersByDefault(t *testing.T) {
+	t.Setenv("REDLATCH_SERVERS", "")
+	if got := defaultKind(); got != Containers {
+		t.Errorf("the default kind is %s; want %s", got, Containers)
 	}
 }
 
