@@ -3,7 +3,6 @@ package conformance
 import (
 	"bytes"
 	"fmt"
-	"os"
 	"regexp"
 	"runtime"
 	"slices"
@@ -13,6 +12,7 @@ import (
 	"time"
 
 	"github.com/redlatch/redlatch/core"
+	"github.com/redlatch/redlatch/internal/testkit/testenv"
 )
 
 // A bug breaks an adapter that would otherwise pass.
@@ -106,9 +106,10 @@ func TestEveryCaseDetectsABug(t *testing.T) {
 }
 
 func TestCasesFailOnBrokenAdapters(t *testing.T) {
-	if os.Getenv("REDLATCH_ADDRS") == "" {
-		t.Skip(`this test needs servers in REDLATCH_ADDRS, which "make test-all" provides`)
+	if testing.Short() {
+		t.Skip("-short leaves out the tests that need a server")
 	}
+	testenv.NeedServers(t)
 	addrs := Addrs(t)
 	var wg sync.WaitGroup
 	defer wg.Wait()

@@ -36,10 +36,21 @@ tool() {
 	echo "$dir/$name"
 }
 
-# redistest runs the command of that name, which it builds first.
-redistest() {
-	local program=$repository/.tools/redistest
-	go build -C "$repository/conformance/redistest" -o "$program" ./cmd/redistest && "$program" "$@"
+choose_servers() {
+	REDLATCH_SERVERS=$("$repository/scripts/servers.sh") || exit
+	export REDLATCH_SERVERS
+}
+
+# with_servers COMMAND... runs a command with three new servers in REDLATCH_ADDRS, if this machine has real ones.
+# Tests would start their own, but cannot build the redistest command with an older Go or another go.mod.
+with_servers() {
+	local redistest=$repository/.tools/redistest
+	choose_servers
+	if [ "$REDLATCH_SERVERS" = miniredis ]; then
+		"$@"
+	else
+		go build -C "$repository/conformance/redistest" -o "$redistest" ./cmd/redistest && "$redistest" -n 3 -- "$@"
+	fi
 }
 
 failures=()

@@ -20,7 +20,7 @@ suite_unit() {
 }
 
 suite_race() {
-	step_with_servers . go test -race ./...
+	step . go test -count=1 -race ./...
 	step tests go test -race -short ./virtual
 	step tests go test -race -short -run TestSimulation ./sim
 }
@@ -28,14 +28,14 @@ suite_race() {
 # Each adapter's go.mod requires the oldest client that it supports.
 suite_adapters() {
 	for adapter in "${adapters[@]}"; do
-		step_with_servers "$adapter" go test -short ./...
+		step "$adapter" go test -count=1 -short ./...
 	done
 }
 
 # Without -short, the adapters also test unusual configurations of their clients.
 suite_adapters_in_depth() {
 	for adapter in "${adapters[@]}"; do
-		step_with_servers . scripts/newest-client.sh "$adapter" go test -race ./...
+		step . scripts/newest-client.sh "$adapter" go test -race ./...
 	done
 }
 
@@ -45,16 +45,16 @@ suite_server_versions() {
 		left_out+=("the tests on each server version, which need containers")
 		return
 	fi
-	REDLATCH_IMAGE=redis:7.0 step_with_servers adapters/rueidis go test ./...
-	REDLATCH_IMAGE=redis:8.0 step_with_servers adapters/redigo go test ./...
-	REDLATCH_IMAGE=valkey/valkey:8.1 step_with_servers adapters/valkeygo go test ./...
-	REDLATCH_IMAGE=redis:7.0 step_with_servers adapters/goredis go test ./...
+	REDLATCH_IMAGE=redis:7.0 step adapters/rueidis with_servers go test ./...
+	REDLATCH_IMAGE=redis:8.0 step adapters/redigo with_servers go test ./...
+	REDLATCH_IMAGE=valkey/valkey:8.1 step adapters/valkeygo with_servers go test ./...
+	REDLATCH_IMAGE=redis:7.0 step adapters/goredis with_servers go test ./...
 	if available redis:6.0; then
-		REDLATCH_IMAGE=redis:6.0 step_with_servers adapters/goredis go test -short ./...
+		REDLATCH_IMAGE=redis:6.0 step adapters/goredis with_servers go test -short ./...
 		REDLATCH_IMAGE=redis:6.0 step tests go test -count=1 ./linear
 	fi
 	if available valkey/valkey:9; then
-		REDLATCH_IMAGE=valkey/valkey:9 step_with_servers adapters/goredis go test -short ./...
+		REDLATCH_IMAGE=valkey/valkey:9 step adapters/goredis with_servers go test -short ./...
 	fi
 }
 
@@ -94,7 +94,7 @@ suite_oldest_go() {
 	step . "$go" version
 	for module in $(published_modules); do
 		if grep -qxF "$(grep '^go ' go.mod)" "$module/go.mod"; then
-			step_with_servers "$module" env GOTOOLCHAIN=local "$go" test -short ./...
+			step "$module" with_servers env GOTOOLCHAIN=local "$go" test -short ./...
 		fi
 	done
 }
@@ -105,39 +105,23 @@ check_formatting() {
 	[ -z "$files" ] || fail "run gofmt -w on these files:"$'\n'"$files"
 }
 
-# step_with_servers FOLDER COMMAND... is a step with three real servers in REDLATCH_ADDRS.
-step_with_servers() {
-	if [ "$REDLATCH_SERVERS" = miniredis ]; then
-		left_out+=("${*:2} in $1, with the conformance suite")
-	else
-		step "$1" redistest -n 3 -- "${@:2}"
-	fi
-}
-
 # available IMAGE reports whether to test an optional image. Debian may withdraw the packages for
 # these at any time, which must not fail the build.
 available() {
-	if [ "$REDLATCH_SERVERS" = debian ] && ! REDLATCH_IMAGE=$1 redistest -- true; then
+	if [ "$REDLATCH_SERVERS" = debian ] && ! REDLATCH_IMAGE=$1 with_servers true; then
 		left_out+=("the tests on $1, whose image cannot be built")
 		return 1
 	fi
 }
 
-choose_servers() {
-	if [ -z "${REDLATCH_SERVERS-}" ]; then
-		REDLATCH_SERVERS=$(scripts/servers.sh)
-		export REDLATCH_SERVERS
-		unset CI # which forbids skipping tests; a CI job names the servers that it requires
-	fi
-	echo "Testing with REDLATCH_SERVERS=$REDLATCH_SERVERS."
-	if [ "$REDLATCH_SERVERS" = miniredis ]; then
-		left_out+=("every test that needs a real server; install Docker or redis-server to run them")
-	fi
-}
-
 [ $# -gt 0 ] || fail "name at least one suite"
 left_out=()
-[ "$*" = "style unit" ] || choose_servers
+if [ "$*" != "style unit" ]; then
+	choose_servers
+	echo "Testing with REDLATCH_SERVERS=$REDLATCH_SERVERS."
+	[ "$REDLATCH_SERVERS" != miniredis ] ||
+		left_out+=("the conformance suite and the other tests that need a real server; install Docker or redis-server")
+fi
 for suite; do
 	declare -F "suite_${suite//-/_}" >/dev/null || fail "there is no suite \"$suite\""
 	"suite_${suite//-/_}"

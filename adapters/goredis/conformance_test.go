@@ -60,7 +60,7 @@ func newOneShardClient(addr string) *redis.ClusterClient {
 
 func runSuite(t *testing.T, opts *conformance.Options, newClient func(addr string) redis.UniversalClient) {
 	t.Parallel()
-	conformance.Run(t, conformance.Addrs(t), func(t *testing.T, addr string) core.Scripter {
+	conformance.Run(t, serverAddrs(t), func(t *testing.T, addr string) core.Scripter {
 		client := newClient(addr)
 		t.Cleanup(func() { client.Close() })
 		return goredis.New(client)

@@ -14,7 +14,6 @@ import (
 
 	"github.com/redlatch/redlatch"
 	"github.com/redlatch/redlatch/adapters/goredis"
-	"github.com/redlatch/redlatch/conformance"
 	"github.com/redlatch/redlatch/core"
 	"github.com/redlatch/redlatch/internal/testkit/proxy"
 )
@@ -128,7 +127,7 @@ func TestErrorOfAHookIsReported(t *testing.T) {
 }
 
 func TestWrongPasswordIsAPermanentFailure(t *testing.T) {
-	client := redis.NewClient(&redis.Options{Addr: conformance.Addrs(t)[0], Username: "unknown", Password: "wrong"})
+	client := redis.NewClient(&redis.Options{Addr: serverAddrs(t)[0], Username: "unknown", Password: "wrong"})
 	_, err := newMutex(t, closeAfter(t, client), nil).TryLock(ctx)
 
 	var nodeErr *redlatch.NodeError
@@ -138,7 +137,7 @@ func TestWrongPasswordIsAPermanentFailure(t *testing.T) {
 }
 
 func TestHookThatRewritesKeysSeesEveryCall(t *testing.T) {
-	client := closeAfter(t, redis.NewClient(&redis.Options{Addr: conformance.Addrs(t)[0]}))
+	client := closeAfter(t, redis.NewClient(&redis.Options{Addr: serverAddrs(t)[0]}))
 	client.AddHook(pipelineHook(prefixKeys))
 	s := goredis.New(client)
 
@@ -155,7 +154,7 @@ func TestHookThatRewritesKeysSeesEveryCall(t *testing.T) {
 }
 
 func TestMinReplicasRejectsAClusterHookThatRewritesKeys(t *testing.T) {
-	client := closeAfter(t, newOneShardClient(conformance.Addrs(t)[0]))
+	client := closeAfter(t, newOneShardClient(serverAddrs(t)[0]))
 	client.AddHook(pipelineHook(prefixKeys))
 
 	_, err := newMutex(t, client, &redlatch.Options{MinReplicas: 1}).TryLock(ctx)
@@ -165,7 +164,7 @@ func TestMinReplicasRejectsAClusterHookThatRewritesKeys(t *testing.T) {
 }
 
 func TestDroppedClusterNodeIsNotAClosedClient(t *testing.T) {
-	client := closeAfter(t, newOneShardClient(conformance.Addrs(t)[0]))
+	client := closeAfter(t, newOneShardClient(serverAddrs(t)[0]))
 	client.AddHook(pipelineHook(func([]redis.Cmder) error { return redis.ErrClosed }))
 
 	_, err := goredis.New(client).Eval(ctx, "return 1", []string{"k"}, nil)
@@ -176,7 +175,7 @@ func TestDroppedClusterNodeIsNotAClosedClient(t *testing.T) {
 
 // newCountingClient returns a cluster client with one shard, and the number of times it has loaded its slot map.
 func newCountingClient(t *testing.T) (*redis.ClusterClient, *atomic.Int32) {
-	addr, loads := conformance.Addrs(t)[0], new(atomic.Int32)
+	addr, loads := serverAddrs(t)[0], new(atomic.Int32)
 	client := redis.NewClusterClient(&redis.ClusterOptions{
 		ClusterSlots: func(context.Context) ([]redis.ClusterSlot, error) {
 			loads.Add(1)
@@ -250,7 +249,7 @@ func TestPanicDuringAReloadIsLogged(t *testing.T) {
 }
 
 func TestLostReplyToReleaseIsNotALostLease(t *testing.T) {
-	p, err := proxy.Start(conformance.Addrs(t)[0])
+	p, err := proxy.Start(serverAddrs(t)[0])
 	if err != nil {
 		t.Fatal(err)
 	}

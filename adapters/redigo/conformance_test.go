@@ -49,7 +49,7 @@ func TestConformanceWithOptions(t *testing.T) {
 
 func runSuite(t *testing.T, newPool func(addr string) *redis.Pool) {
 	t.Parallel()
-	conformance.Run(t, conformance.Addrs(t), func(t *testing.T, addr string) core.Scripter {
+	conformance.Run(t, serverAddrs(t), func(t *testing.T, addr string) core.Scripter {
 		pool := newPool(addr)
 		t.Cleanup(func() { pool.Close() })
 		return redigo.NewAt(pool, addr)

@@ -11,7 +11,6 @@ import (
 
 	"github.com/redlatch/redlatch"
 	"github.com/redlatch/redlatch/adapters/redigo"
-	"github.com/redlatch/redlatch/conformance"
 	"github.com/redlatch/redlatch/core"
 )
 
@@ -26,7 +25,7 @@ func TestCheckRejectsPoolsThatCannotConnect(t *testing.T) {
 }
 
 func TestWrongPasswordIsAPermanentFailure(t *testing.T) {
-	pool := newPool(conformance.Addrs(t)[0], redis.DialUsername("unknown"), redis.DialPassword("wrong"))
+	pool := newPool(serverAddrs(t)[0], redis.DialUsername("unknown"), redis.DialPassword("wrong"))
 	defer pool.Close()
 
 	_, err := redigo.New(pool).Eval(ctx, "return 1", []string{"k"}, nil)
@@ -41,7 +40,7 @@ func TestConnectionToAReplicaIsDiscarded(t *testing.T) {
 		"ERR Error running script (call to f_1): @user_script:1: -READONLY You can't write": 0,
 		"OOM command not allowed": 1,
 	} {
-		pool := newPool(conformance.Addrs(t)[0])
+		pool := newPool(serverAddrs(t)[0])
 		defer pool.Close()
 
 		_, err := redigo.New(pool).Eval(ctx, "return {err = ARGV[1]}", []string{"k"}, []string{reply})
@@ -58,7 +57,7 @@ func TestConnectionToAReplicaIsDiscarded(t *testing.T) {
 type tracedConn struct{ redis.Conn }
 
 func TestConnectionsWithoutTimeoutMethodsWork(t *testing.T) {
-	addr := conformance.Addrs(t)[0]
+	addr := serverAddrs(t)[0]
 	pool := &redis.Pool{Dial: func() (redis.Conn, error) {
 		conn, err := redis.Dial("tcp", addr)
 		return tracedConn{conn}, err

@@ -1,7 +1,6 @@
 package rueidis_test
 
 import (
-	"os"
 	"testing"
 
 	"github.com/redis/rueidis"
@@ -27,17 +26,13 @@ func TestConformanceWithoutAutoPipelining(t *testing.T) {
 
 func runSuite(t *testing.T, opts rueidis.ClientOption) {
 	t.Parallel()
-	conformance.Run(t, conformance.Addrs(t), func(t *testing.T, addr string) core.Scripter {
+	conformance.Run(t, serverAddrs(t), func(t *testing.T, addr string) core.Scripter {
 		return adapter.New(newClient(t, addr, opts))
 	}, nil)
 }
 
 func newClient(t *testing.T, addr string, opts rueidis.ClientOption) rueidis.Client {
 	opts.InitAddress = []string{addr}
-	if os.Getenv("REDLATCH_SERVERS") == "miniredis" {
-		// miniredis has no client-side caching, and claims to be a cluster.
-		opts.DisableCache, opts.ForceSingleClient = true, true
-	}
 	client, err := rueidis.NewClient(opts)
 	if err != nil {
 		t.Fatal(err)

@@ -16,7 +16,6 @@ import (
 
 	"github.com/redlatch/redlatch"
 	adapter "github.com/redlatch/redlatch/adapters/rueidis"
-	"github.com/redlatch/redlatch/conformance"
 	"github.com/redlatch/redlatch/core"
 	"github.com/redlatch/redlatch/internal/testkit/proxy"
 )
@@ -42,7 +41,7 @@ func TestCheckRejectsNilClients(t *testing.T) {
 }
 
 func TestConnectionClosedByAFailoverIsNotAClosedClient(t *testing.T) {
-	addr := conformance.Addrs(t)[0]
+	addr := serverAddrs(t)[0]
 	client := &failingOver{newClient(t, addr, rueidis.ClientOption{}), newClient(t, addr, rueidis.ClientOption{})}
 	client.closed.Close()
 
@@ -54,7 +53,7 @@ func TestConnectionClosedByAFailoverIsNotAClosedClient(t *testing.T) {
 
 func TestWrongPasswordIsAPermanentFailure(t *testing.T) {
 	var credentials rueidis.AuthCredentials
-	client := newClient(t, conformance.Addrs(t)[0], rueidis.ClientOption{
+	client := newClient(t, serverAddrs(t)[0], rueidis.ClientOption{
 		AuthCredentialsFn: func(rueidis.AuthCredentialsContext) (rueidis.AuthCredentials, error) {
 			return credentials, nil
 		},
@@ -70,7 +69,7 @@ func TestWrongPasswordIsAPermanentFailure(t *testing.T) {
 }
 
 func TestDeadlineDoesNotCloseTheSharedConnection(t *testing.T) {
-	p, err := proxy.Start(conformance.Addrs(t)[0])
+	p, err := proxy.Start(serverAddrs(t)[0])
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -96,7 +95,7 @@ func TestConnectionToAReplicaIsReplaced(t *testing.T) {
 		"ERR Error running script (call to f_1): @user_script:1: -READONLY You can't write": {0, 1, 1, 2},
 		"OOM command not allowed": {0, 0, 0, 0},
 	} {
-		p, err := proxy.Start(conformance.Addrs(t)[0])
+		p, err := proxy.Start(serverAddrs(t)[0])
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -148,7 +147,7 @@ type watchedClient struct {
 
 func newWatchedClient(t *testing.T, mode rueidis.ClientMode) *watchedClient {
 	c := &watchedClient{mode: mode}
-	c.Client = newClient(t, conformance.Addrs(t)[0], rueidis.ClientOption{
+	c.Client = newClient(t, serverAddrs(t)[0], rueidis.ClientOption{
 		AlwaysPipelining: true, // only pipelining connections are cleaned up, and any may become one by chance
 		DialCtxFn: func(ctx context.Context, addr string, dialer *net.Dialer, _ *tls.Config) (net.Conn, error) {
 			c.dials.Add(1)

@@ -3,7 +3,6 @@
 package valkeygo_test
 
 import (
-	"os"
 	"testing"
 
 	"github.com/valkey-io/valkey-go"
@@ -29,17 +28,13 @@ func TestConformanceWithoutAutoPipelining(t *testing.T) {
 
 func runSuite(t *testing.T, opts valkey.ClientOption) {
 	t.Parallel()
-	conformance.Run(t, conformance.Addrs(t), func(t *testing.T, addr string) core.Scripter {
+	conformance.Run(t, serverAddrs(t), func(t *testing.T, addr string) core.Scripter {
 		return adapter.New(newClient(t, addr, opts))
 	}, nil)
 }
 
 func newClient(t *testing.T, addr string, opts valkey.ClientOption) valkey.Client {
 	opts.InitAddress = []string{addr}
-	if os.Getenv("REDLATCH_SERVERS") == "miniredis" {
-		// miniredis has no client-side caching, and claims to be a cluster.
-		opts.DisableCache, opts.ForceSingleClient = true, true
-	}
 	client, err := valkey.NewClient(opts)
 	if err != nil {
 		t.Fatal(err)

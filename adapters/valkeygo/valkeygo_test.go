@@ -18,7 +18,6 @@ import (
 
 	"github.com/redlatch/redlatch"
 	adapter "github.com/redlatch/redlatch/adapters/valkeygo"
-	"github.com/redlatch/redlatch/conformance"
 	"github.com/redlatch/redlatch/core"
 	"github.com/redlatch/redlatch/internal/testkit/proxy"
 )
@@ -44,7 +43,7 @@ func TestCheckRejectsNilClients(t *testing.T) {
 }
 
 func TestConnectionClosedByAFailoverIsNotAClosedClient(t *testing.T) {
-	addr := conformance.Addrs(t)[0]
+	addr := serverAddrs(t)[0]
 	client := &failingOver{newClient(t, addr, valkey.ClientOption{}), newClient(t, addr, valkey.ClientOption{})}
 	client.closed.Close()
 
@@ -56,7 +55,7 @@ func TestConnectionClosedByAFailoverIsNotAClosedClient(t *testing.T) {
 
 func TestWrongPasswordIsAPermanentFailure(t *testing.T) {
 	var credentials valkey.AuthCredentials
-	client := newClient(t, conformance.Addrs(t)[0], valkey.ClientOption{
+	client := newClient(t, serverAddrs(t)[0], valkey.ClientOption{
 		AuthCredentialsFn: func(valkey.AuthCredentialsContext) (valkey.AuthCredentials, error) {
 			return credentials, nil
 		},
@@ -72,7 +71,7 @@ func TestWrongPasswordIsAPermanentFailure(t *testing.T) {
 }
 
 func TestDeadlineDoesNotCloseTheSharedConnection(t *testing.T) {
-	p, err := proxy.Start(conformance.Addrs(t)[0])
+	p, err := proxy.Start(serverAddrs(t)[0])
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -98,7 +97,7 @@ func TestConnectionToAReplicaIsReplaced(t *testing.T) {
 		"ERR Error running script (call to f_1): @user_script:1: -READONLY You can't write": {0, 1, 1, 2},
 		"OOM command not allowed": {0, 0, 0, 0},
 	} {
-		p, err := proxy.Start(conformance.Addrs(t)[0])
+		p, err := proxy.Start(serverAddrs(t)[0])
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -150,7 +149,7 @@ type watchedClient struct {
 
 func newWatchedClient(t *testing.T, mode valkey.ClientMode) *watchedClient {
 	c := &watchedClient{mode: mode}
-	c.Client = newClient(t, conformance.Addrs(t)[0], valkey.ClientOption{
+	c.Client = newClient(t, serverAddrs(t)[0], valkey.ClientOption{
 		AlwaysPipelining: true, // only pipelining connections are cleaned up, and any may become one by chance
 		DialCtxFn: func(ctx context.Context, addr string, dialer *net.Dialer, _ *tls.Config) (net.Conn, error) {
 			c.dials.Add(1)

@@ -29,6 +29,7 @@ import (
 	"github.com/redlatch/redlatch/adapters/goredis"
 	"github.com/redlatch/redlatch/conformance/redistest"
 	"github.com/redlatch/redlatch/internal/testkit/proxy"
+	"github.com/redlatch/redlatch/internal/testkit/testenv"
 )
 
 const (
@@ -54,6 +55,7 @@ func TestMain(m *testing.M) {
 }
 
 func setUpAndRun(m *testing.M) (err error) {
+	testenv.ChooseServers()
 	group, err := redistest.Open(context.Background(), 3, nil)
 	if err != nil {
 		return err

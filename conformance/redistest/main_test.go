@@ -9,22 +9,24 @@ import (
 	"time"
 
 	"github.com/redlatch/redlatch/internal/testkit/leaktest"
+	"github.com/redlatch/redlatch/internal/testkit/testenv"
 )
-
-func TestMain(m *testing.M) { os.Exit(leaktest.Check(m.Run())) }
-
-// containerKind pulls images only if the environment allows it.
-var containerKind = func() Kind {
-	if defaultKind() == Containers {
-		return Containers
-	}
-	return Debian
-}()
 
 var (
-	realKinds = []Kind{containerKind, Process}
-	allKinds  = []Kind{containerKind, Process, Embedded}
+	containerKind       = Debian // or Containers, if this machine pulls its images
+	realKinds, allKinds []Kind
 )
+
+func TestMain(m *testing.M) {
+	testenv.ChooseServers()
+	if defaultKind() == Containers {
+		containerKind = Containers
+	}
+	realKinds = []Kind{containerKind, Process}
+	allKinds = []Kind{containerKind, Process, Embedded}
+
+	os.Exit(leaktest.Check(m.Run()))
+}
 
 // forEachKind runs test on each of the kinds that this machine has.
 func forEachKind(t *testing.T, kinds []Kind, test func(t *testing.T, kind Kind)) {

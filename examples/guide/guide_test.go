@@ -11,8 +11,14 @@ import (
 	"time"
 
 	"github.com/redlatch/redlatch"
+	"github.com/redlatch/redlatch/internal/testkit/testenv"
 	"github.com/redlatch/redlatch/redlatchtest"
 )
+
+func TestMain(m *testing.M) {
+	testenv.ChooseServers()
+	m.Run()
+}
 
 // withTwoProcesses runs test in virtual time, with two providers on one node.
 func withTwoProcesses(t *testing.T, test func(t *testing.T, a, b *redlatch.Provider, node *redlatchtest.Node)) {

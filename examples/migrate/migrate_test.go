@@ -24,8 +24,14 @@ import (
 	"github.com/redlatch/redlatch"
 	"github.com/redlatch/redlatch/adapters/goredis"
 	"github.com/redlatch/redlatch/conformance/redistest"
+	"github.com/redlatch/redlatch/internal/testkit/testenv"
 	"github.com/redlatch/redlatch/redlatchtest"
 )
+
+func TestMain(m *testing.M) {
+	testenv.ChooseServers()
+	m.Run()
+}
 
 func newProvider(t *testing.T, nodes ...redlatch.Scripter) *redlatch.Provider {
 	locks, err := redlatch.New(nil, nodes...)

@@ -14,7 +14,13 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/redlatch/redlatch/conformance/redistest"
+	"github.com/redlatch/redlatch/internal/testkit/testenv"
 )
+
+func TestMain(m *testing.M) {
+	testenv.ChooseServers()
+	m.Run()
+}
 
 // The tests send what the HTTP backends of Terraform and OpenTofu do:
 //

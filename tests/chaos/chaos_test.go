@@ -17,6 +17,7 @@ import (
 	"github.com/redis/go-redis/v9/logging"
 
 	"github.com/redlatch/redlatch/conformance/redistest"
+	"github.com/redlatch/redlatch/internal/testkit/testenv"
 	"github.com/redlatch/redlatch/tests/checker"
 	"github.com/redlatch/redlatch/tests/leaks"
 	"github.com/redlatch/redlatch/tests/workload"
@@ -39,6 +40,7 @@ func TestMain(m *testing.M) {
 	logging.Disable() // go-redis would log every failure to connect
 	encodedTask, isWorker := os.LookupEnv(taskVariable)
 	if !isWorker {
+		testenv.ChooseServers()
 		os.Exit(leaks.Check(m.Run()))
 	}
 

@@ -19,10 +19,14 @@ import (
 	"github.com/redlatch/redlatch/adapters/goredis"
 	"github.com/redlatch/redlatch/conformance/redistest"
 	"github.com/redlatch/redlatch/core"
+	"github.com/redlatch/redlatch/internal/testkit/testenv"
 	"github.com/redlatch/redlatch/tests/leaks"
 )
 
-func TestMain(m *testing.M) { os.Exit(leaks.Check(m.Run())) }
+func TestMain(m *testing.M) {
+	testenv.ChooseServers()
+	os.Exit(leaks.Check(m.Run()))
+}
 
 const (
 	minTTL, maxTTL = 10 * time.Millisecond, 40 * time.Millisecond

@@ -12,6 +12,7 @@ import (
 	"github.com/redlatch/redlatch"
 	"github.com/redlatch/redlatch/conformance/redistest"
 	"github.com/redlatch/redlatch/internal/backoff"
+	"github.com/redlatch/redlatch/internal/testkit/testenv"
 	"github.com/redlatch/redlatch/tests/checker"
 	"github.com/redlatch/redlatch/tests/leaks"
 	"github.com/redlatch/redlatch/tests/workload"
@@ -20,7 +21,10 @@ import (
 
 var seed = flag.Uint64("seed", 1, "the seed of the workloads")
 
-func TestMain(m *testing.M) { os.Exit(leaks.Check(m.Run())) }
+func TestMain(m *testing.M) {
+	testenv.ChooseServers()
+	os.Exit(leaks.Check(m.Run()))
+}
 
 // A load is one run of the workload.
 type load struct {

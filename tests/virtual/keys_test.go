@@ -164,7 +164,8 @@ func TestApplicationsKeyWithoutATTLSurvives(t *testing.T) {
 			wantEqual(w, "the TTL", n.ttl("m"), -ms)
 
 			s := w.newProcess().semaphore(3)
-			for _, err := range []error{errorOf(redlatch.WaitForReady(s.Locker()).Lock(w.ctx)), errorOf(s.Available(w.ctx))} {
+			_, lockErr := redlatch.WaitForReady(s.Locker()).Lock(w.ctx)
+			for _, err := range []error{lockErr, errorOf(s.Available(w.ctx))} {
 				w.wantError(err, errNode)
 				w.wantMessage(err, "WRONGTYPE", `keys ["m"`, "KeyPrefix")
 			}

@@ -15,7 +15,13 @@ import (
 
 	"github.com/redlatch/redlatch"
 	"github.com/redlatch/redlatch/conformance/redistest"
+	"github.com/redlatch/redlatch/internal/testkit/testenv"
 )
+
+func TestMain(m *testing.M) {
+	testenv.ChooseServers()
+	m.Run()
+}
 
 // The command's own tests cover the findings that are easy to provoke on a real server.
 func TestDiagnose(t *testing.T) {

@@ -4,7 +4,6 @@ package main
 
 import (
 	"bufio"
-	"cmp"
 	"net"
 	"os"
 	"os/exec"
@@ -14,6 +13,7 @@ import (
 	"time"
 
 	"github.com/redlatch/redlatch/conformance/redistest"
+	"github.com/redlatch/redlatch/internal/testkit/testenv"
 )
 
 // The test binary acts as the command if this variable is set.
@@ -24,6 +24,7 @@ func TestMain(m *testing.M) {
 		main()
 		return
 	}
+	testenv.ChooseServers()
 	os.Exit(m.Run())
 }
 
@@ -46,7 +47,7 @@ func TestCommandGetsAddressesAndSetsTheExitStatus(t *testing.T) {
 }
 
 func TestServersAreRemovedAfterASignal(t *testing.T) {
-	configured := cmp.Or(redistest.Kind(os.Getenv("REDLATCH_SERVERS")), redistest.Containers)
+	configured := redistest.Kind(os.Getenv("REDLATCH_SERVERS"))
 	for _, kind := range []redistest.Kind{configured, redistest.Process} {
 		for _, signal := range []syscall.Signal{syscall.SIGTERM, syscall.SIGKILL} {
 			t.Run(string(kind)+"/"+signal.String(), func(t *testing.T) {
