@@ -3,7 +3,7 @@
 # Each module must work by itself, as it does for users. go.work is for editors.
 export GOWORK := off
 
-.PHONY: help demo check test test-all test-oldest-go lint sim chaos spec mutants bench packages release
+.PHONY: help demo check test conformance test-all test-oldest-go lint sim chaos spec mutants bench packages release
 
 help:
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "make %-16s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -16,6 +16,9 @@ check: ## Run gofmt, go vet and the tests that need no server (under 1 min; need
 
 test: ## Also test the adapters, the command and the integrations (under 4 min; says what it leaves out without Docker or redis-server)
 	@scripts/test.sh style unit adapters command integrations load
+
+conformance: ## Run the conformance suite on each adapter (1 min); ONLY=redigo picks one, and IMAGE=valkey/valkey:8.1 another server
+	@$(if $(IMAGE),REDLATCH_IMAGE=$(IMAGE)) scripts/conformance.sh $(ONLY)
 
 test-all: ## Run every test, on every server and client version (about 20 min; .ci/run lists what it needs)
 	@scripts/test.sh race adapters-in-depth server-versions command integrations examples system tools
