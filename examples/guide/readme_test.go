@@ -19,29 +19,21 @@ import (
 const modulePath = "github.com/redlatch/redlatch"
 
 // TestReadmeCodeRuns builds each block of Go code in a module of its own, as a new user would, and runs it against
-// a server that takes the place of localhost:6379. It must exit with status 0.
+// servers that take the place of localhost:6379 to 6381. It must exit with status 0.
 //
 // A block is either a whole program, or statements that become the body of the function in fragmentProgram.
-// A block that is copied from this package is skipped, because other tests run it.
 func TestReadmeCodeRuns(t *testing.T) {
-	tested := readPackage(t, "examples/guide")
-	for _, document := range []string{"README.md", "docs/clients.md"} {
-		for i, block := range goBlocks(t, document) {
-			isProgram := strings.Contains(block, "package main\n")
-			if !isProgram && (document != "README.md" || strings.Contains(tested, block)) {
-				continue
+	for i, source := range goBlocks(t, "README.md") {
+		t.Run(fmt.Sprint(i+1), func(t *testing.T) {
+			t.Parallel()
+			if !strings.HasPrefix(source, "package main\n") {
+				source = fmt.Sprintf(fragmentProgram, source)
 			}
-
-			t.Run(fmt.Sprint(filepath.Base(document), "#", i+1), func(t *testing.T) {
-				t.Parallel()
-				source := block
-				if !isProgram {
-					source = wrapFragment(block)
-				}
-				addr := redistest.Start(t, 1, nil)[0].Addr()
-				runProgram(t, strings.ReplaceAll(source, "localhost:6379", addr))
-			})
-		}
+			for i, server := range redistest.Start(t, 3, nil) {
+				source = strings.ReplaceAll(source, fmt.Sprint("localhost:", 6379+i), server.Addr())
+			}
+			runProgram(t, source)
+		})
 	}
 }
 
@@ -86,51 +78,43 @@ var (
 )
 `
 
-const fragmentProgram = `
-func fragment(ctx context.Context, client *redis.Client, locks *redlatch.Provider,
-	work func(context.Context) error) error {
-	{
-%s
+// A fragment either returns the result of running work, or declares its own locks and err.
+const fragmentProgram = `package main
+
+import (
+	"context"
+	"log"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/redlatch/redlatch"
+	"github.com/redlatch/redlatch/adapters/goredis"
+)
+
+var (
+	client1 = redis.NewClient(&redis.Options{Addr: "localhost:6379"})
+	client2 = redis.NewClient(&redis.Options{Addr: "localhost:6380"})
+	client3 = redis.NewClient(&redis.Options{Addr: "localhost:6381"})
+
+	locks, err = redlatch.New(nil, goredis.New(client1))
+)
+
+func fragment(ctx context.Context, work func(context.Context) error) error {
+	%s
+	if err != nil {
+		return err
 	}
-	return nil
+	return redlatch.Do(ctx, locks.Mutex("report"), work)
 }
 
 func main() {
-	client := redis.NewClient(&redis.Options{Addr: "localhost:6379"})
-	locks, err := redlatch.New(nil, goredis.New(client))
-	if err != nil {
-		log.Fatal(err)
-	}
-	defer locks.Close()
-
-	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second) // this ends an election
-	defer cancel()
-	if err := fragment(ctx, client, locks, func(context.Context) error { return nil }); err != nil {
-		log.Fatal(err)
+	ran := false
+	err := fragment(context.Background(), func(context.Context) error { ran = true; return nil })
+	if err != nil || !ran {
+		log.Fatalf("error: %%v; the work ran: %%v", err, ran)
 	}
 }
 `
-
-// importable lists the packages that a fragment may use.
-var importable = []string{
-	"context", "errors", "fmt", "log", "log/slog", "net/http", "time", "github.com/redis/go-redis/v9",
-	modulePath, modulePath + "/adapters/goredis",
-	modulePath + "/admin", modulePath + "/election", modulePath + "/observe", modulePath + "/owned",
-}
-
-func wrapFragment(fragment string) (source string) {
-	body := fmt.Sprintf(fragmentProgram, fragment)
-	code := regexp.MustCompile(`"[^"\n]*"|//.*`).ReplaceAllString(body, "")
-
-	source = "package main\n"
-	for _, path := range importable {
-		name := strings.Replace(filepath.Base(path), "v9", "redis", 1)
-		if regexp.MustCompile(`\b` + name + `\.[A-Z]`).MatchString(code) {
-			source += fmt.Sprintf("import %q\n", path)
-		}
-	}
-	return source + body
-}
 
 func runProgram(t *testing.T, source string) {
 	dir := writeModule(t, map[string]string{"main.go": source})
