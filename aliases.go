@@ -23,6 +23,8 @@ type Mutex = redlock.Mutex
 //   - [redlock.RWMutex.RLock] and [redlock.RWMutex.TryRLock] acquire it for reading, as does passing
 //     [redlock.RWMutex.RLocker] to Do.
 //   - [redlock.RWMutex.With] returns a copy with other [LockOptions].
+//
+// It does not exclude the readers or writers of the .NET package DistributedLock.Redis.
 type RWMutex = redlock.RWMutex
 
 // A Semaphore is a lock with a limited number of permits. Create it with [Provider.Semaphore].
