@@ -109,7 +109,7 @@ func TestDocsQuoteCompiledCode(t *testing.T) {
 	sources := map[string][]string{
 		"../docs/adapters.md": {"internal/example/*.go", "redistest/conformance_test.go"},
 		"README.md":           {"redistest/conformance_test.go"},
-		"../docs/clients.md":  {"../adapters/*/example_test.go"},
+		"../docs/clients.md":  {"../adapters/*/example_test.go", "../tests/servers/examples_test.go"},
 	}
 	unindent := strings.NewReplacer("\t", "").Replace
 

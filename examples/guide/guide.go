@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"time"
 
 	"github.com/redis/go-redis/v9"
@@ -127,6 +128,22 @@ func endDeployment(ctx context.Context, locks *redlatch.Provider, pipeline strin
 
 func runScheduler(ctx context.Context, locks *redlatch.Provider, schedule Work) error {
 	return election.Run(ctx, locks.Mutex("scheduler"), schedule)
+}
+
+// runEvery runs the job once per period among all the replicas that call it, until ctx ends.
+func runEvery(ctx context.Context, mutex *redlatch.Mutex, period time.Duration, job Work) {
+	for {
+		tick := time.Now().Truncate(period).Add(period) // the same on every replica
+		select {
+		case <-ctx.Done():
+			return
+		case <-time.After(time.Until(tick)):
+		}
+
+		if err := runOncePerTick(ctx, mutex, period, job); err != nil {
+			slog.Error("scheduled job failed", "lock", mutex.Name(), "error", err)
+		}
+	}
 }
 
 // runOncePerTick is called by every replica at each tick of a schedule, and runs the job on one of them.

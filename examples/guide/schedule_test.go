@@ -5,11 +5,37 @@ import (
 	"math/rand/v2"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/redlatch/redlatch/redlatchtest"
 )
+
+func TestScheduledJobRunsOncePerPeriodAfterStaggeredStarts(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const period, periods = time.Minute, 20
+		ctx, cancel := context.WithTimeout(t.Context(), periods*period+period/2)
+		defer cancel()
+
+		var runs atomic.Int32
+		job := func(context.Context) error { runs.Add(1); return nil }
+
+		node := &redlatchtest.Node{}
+		var replicas sync.WaitGroup
+		for range 3 {
+			mutex := redlatchtest.New(t, nil, node).Mutex("digest")
+			replicas.Go(func() { runEvery(ctx, mutex, period, job) })
+			time.Sleep(period / 3)
+		}
+		replicas.Wait()
+
+		if got := runs.Load(); got != periods {
+			t.Errorf("the job ran %d times in %d periods", got, periods)
+		}
+	})
+}
 
 // A tick records what the replicas did at one tick of the schedule.
 type tick struct {

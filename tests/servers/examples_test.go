@@ -2,6 +2,7 @@ package servers_test
 
 import (
 	"context"
+	"log"
 	"net"
 	"os"
 	"regexp"
@@ -15,10 +16,12 @@ import (
 	"github.com/redis/rueidis"
 	"github.com/valkey-io/valkey-go"
 
+	"github.com/redlatch/redlatch"
 	goredisadapter "github.com/redlatch/redlatch/adapters/goredis"
 	redigoadapter "github.com/redlatch/redlatch/adapters/redigo"
 	rueidisadapter "github.com/redlatch/redlatch/adapters/rueidis"
 	valkeyadapter "github.com/redlatch/redlatch/adapters/valkeygo"
+	"github.com/redlatch/redlatch/conformance/redistest"
 	"github.com/redlatch/redlatch/core"
 )
 
@@ -105,6 +108,39 @@ func dialValkeyExample(t testing.TB, e endpoint) core.Scripter {
 	}
 	t.Cleanup(c.Close)
 	return valkeyadapter.New(c)
+}
+
+// docs/clients.md shows this function.
+func connect(addr string) (rueidis.Client, error) {
+	client, err := rueidis.NewClient(rueidis.ClientOption{InitAddress: []string{addr}, ForceSingleClient: true})
+	if client != nil && err != nil {
+		log.Printf("starting without %s: %v", addr, err)
+		return client, nil // it connects once the server is back
+	}
+	return client, err
+}
+
+func TestRueidisServiceStartsWhileANodeIsDown(t *testing.T) {
+	t.Parallel()
+	servers := startServers(t, 3, nil)
+	redistest.Do(t, servers[2].Kill)
+
+	var nodes []core.Scripter
+	for _, s := range servers {
+		c, err := connect(s.Addr())
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(c.Close)
+		nodes = append(nodes, rueidisadapter.New(c))
+	}
+	p := newProvider(t, nil, nodes...)
+	mustRelease(t, lockEachKind(t, p, "first")...)
+
+	// Now a majority needs the node that was down.
+	redistest.Do(t, servers[2].Restart)
+	redistest.Do(t, servers[1].Kill)
+	mustRelease(t, mustLock(t, redlatch.WaitForReady(p.Mutex("second"))))
 }
 
 func TestFailoverTestsUseTheDocumentedSettings(t *testing.T) {
