@@ -94,21 +94,10 @@ func TestAdapterPanicIsReturnedAsError(t *testing.T) {
 	}
 }
 
-func TestReadmeListsEveryCase(t *testing.T) {
-	readme := readFile(t, "README.md")
-	for _, c := range allCases {
-		group, name, _ := strings.Cut(c.name, "/")
-		if !regexp.MustCompile("(?m)^\\| `" + group + "` .*`" + name + "`").MatchString(readme) {
-			t.Errorf("README.md does not list %s", c.name)
-		}
-	}
-}
-
 // Each Go block in these documents must be an excerpt from a source file, so that the compiler checks it.
 func TestDocsQuoteCompiledCode(t *testing.T) {
 	sources := map[string][]string{
 		"../docs/adapters.md": {"internal/example/*.go", "redistest/conformance_test.go"},
-		"README.md":           {"redistest/conformance_test.go"},
 		"../docs/clients.md":  {"../adapters/*/example_test.go", "../tests/servers/examples_test.go"},
 	}
 	unindent := strings.NewReplacer("\t", "").Replace

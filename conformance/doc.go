@@ -1,6 +1,6 @@
-// Package conformance tests an adapter against real servers. It checks every rule of [core.Scripter] and of
-// the optional interfaces that the adapter implements, and then checks that locks keep their guarantees
-// through the adapter while the network fails.
+// Package conformance tests an adapter against real servers. It checks the rules of [core.Scripter], except
+// the one about READONLY, and of the optional interfaces that the adapter implements. Then it checks that locks keep
+// their guarantees through the adapter while the network fails.
 //
 //	func TestConformance(t *testing.T) {
 //		servers := redistest.Start(t, 3, nil)
@@ -14,8 +14,8 @@
 // Package [github.com/redlatch/redlatch/conformance/redistest] starts the servers in containers.
 //
 // Each case is a subtest with a stable name, such as Scripter/NoScript. A case that fails prints the rule
-// that it tests, and the suite ends with a list of the cases that it skipped. Many cases put a TCP proxy between
-// the client and the server, to read the commands or to cut, stall and drop connections.
+// that it tests, and the suite ends with how many passed, failed and were skipped. Many cases put a TCP proxy
+// between the client and the server, to read the commands or to cut, stall and drop connections.
 //
 // Use servers that exist for testing, without TLS. The suite writes only keys that contain
 // "redlatch-conformance" and have a TTL, but it also flushes the script cache.

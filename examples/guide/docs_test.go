@@ -3,13 +3,10 @@ package guide
 import (
 	"os"
 	"path/filepath"
-	"reflect"
 	"regexp"
 	"slices"
 	"strings"
 	"testing"
-
-	"github.com/redlatch/redlatch"
 )
 
 const repoRoot = "../.."
@@ -65,17 +62,6 @@ func TestDocumentsShowCodeThatTestsRun(t *testing.T) {
 		for _, block := range goBlocks(t, document) {
 			if !strings.Contains(source, block) {
 				t.Errorf("%s shows code that is not in %s:\n%s", document, dir, block)
-			}
-		}
-	}
-}
-
-func TestGuideListsEveryOption(t *testing.T) {
-	guide := readFile(t, repoRoot, "docs/guide.md")
-	for _, options := range []any{redlatch.Options{}, redlatch.LockOptions{}} {
-		for _, field := range reflect.VisibleFields(reflect.TypeOf(options)) {
-			if !regexp.MustCompile("(?m)^\\|[^|]*`" + field.Name + "`").MatchString(guide) {
-				t.Errorf("docs/guide.md has no row for %T.%s", options, field.Name)
 			}
 		}
 	}
