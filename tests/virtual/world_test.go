@@ -108,6 +108,7 @@ func (w *world) finish() {
 		}
 		_ = p.Close()
 	}
+	time.Sleep(time.Second) // a release that the network has delayed may still arrive, and leave a tombstone
 	time.Sleep(w.longestTTL)
 	for _, n := range w.nodes {
 		if keys, subscriptions := n.Keys(), n.Subscriptions(); len(keys) > 0 || subscriptions > 0 {
