@@ -3,6 +3,9 @@
 # Each module must work by itself, as it does for users. go.work is for editors.
 export GOWORK := off
 
+# Take this only from the command line. Many environments have an unrelated IMAGE.
+IMAGE :=
+
 .PHONY: help demo check test conformance test-all test-oldest-go lint sim chaos spec mutants bench packages release
 
 help:

@@ -1,6 +1,7 @@
 # shellcheck shell=bash
 # Shared by the scripts in this folder. Sourcing it changes to the root of the repository.
 set -euo pipefail
+unset CDPATH
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 export GOWORK=off # each module must work by itself, as it does for users
 
@@ -36,14 +37,20 @@ tool() {
 	echo "$dir/$name"
 }
 
+# Exports REDLATCH_SERVERS, so that the tests need not each make the choice again.
 choose_servers() {
 	REDLATCH_SERVERS=$("$repository/scripts/servers.sh") || exit
 	export REDLATCH_SERVERS
 }
 
-# with_servers COMMAND... runs a command with three new servers in REDLATCH_ADDRS, if this machine has real ones.
+# with_servers COMMAND... runs a command with three servers in REDLATCH_ADDRS, if this machine has real ones.
 # Tests would start their own, but cannot build the redistest command with an older Go or another go.mod.
 with_servers() {
+	if [[ -n ${REDLATCH_ADDRS-} && -z ${REDLATCH_IMAGE-} ]]; then
+		"$@"
+		return
+	fi
+
 	local redistest=$repository/.tools/redistest
 	choose_servers
 	if [ "$REDLATCH_SERVERS" = miniredis ]; then

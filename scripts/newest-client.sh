@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Runs a command in an adapter's folder with the newest client that we test. The adapter's own go.mod requires
-# the oldest that it supports, and is left unchanged.
+# the oldest that it supports, and is left unchanged. The command gets servers in REDLATCH_ADDRS.
 #
 #   scripts/newest-client.sh adapters/goredis go test ./...
 #

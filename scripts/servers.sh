@@ -11,21 +11,23 @@ installed() {
 # works KIND starts a server of that kind, and explains why if it cannot.
 works() {
 	local output
+	go build -C conformance/redistest . || fail "cannot build redistest, which starts the servers"
 	if ! output=$(REDLATCH_SERVERS=$1 go run -C conformance/redistest ./cmd/redistest -- true 2>&1); then
+		echo "Cannot use REDLATCH_SERVERS=$1, so trying the next kind." >&2
 		grep -v '^exit status' <<<"$output" >&2
 		return 1
 	fi
 }
 
-containers=containers
+container_kind=containers
 if grep -qsx ID=debian /etc/os-release; then
-	containers=debian
+	container_kind=debian
 fi
 
 if [ -n "${REDLATCH_SERVERS-}" ]; then
 	echo "$REDLATCH_SERVERS"
-elif installed docker && works "$containers"; then
-	echo "$containers"
+elif installed docker && works "$container_kind"; then
+	echo "$container_kind"
 elif { installed redis-server || installed valkey-server; } && works process; then
 	echo process
 elif [ -n "${REDLATCH_IMAGE-}" ]; then

@@ -116,7 +116,7 @@ available() {
 
 [ $# -gt 0 ] || fail "name at least one suite"
 left_out=()
-if [ "$*" != "style unit" ]; then
+if [ "$*" != "style unit" ]; then # make check needs no servers
 	choose_servers
 	echo "Testing with REDLATCH_SERVERS=$REDLATCH_SERVERS."
 	[ "$REDLATCH_SERVERS" != miniredis ] ||

@@ -7,7 +7,6 @@ package testenv
 
 import (
 	"bufio"
-	"cmp"
 	"errors"
 	"fmt"
 	"log"
@@ -46,14 +45,21 @@ func ChooseServers() {
 }
 
 func chooseKind() (string, error) {
+	if kind := os.Getenv(kindVariable); kind != "" {
+		return kind, nil
+	}
 	root, inClone := findClone()
-	if kind := os.Getenv(kindVariable); kind != "" || !inClone {
-		return cmp.Or(kind, embeddedKind), nil
+	if !inClone {
+		return embeddedKind, nil
 	}
 
 	script := exec.Command("bash", filepath.Join(root, "scripts/servers.sh"))
 	script.Stderr = os.Stderr
 	output, err := script.Output()
+	if errors.Is(err, exec.ErrNotFound) {
+		log.Print("testenv: looking for real servers needs bash, which is not installed")
+		return embeddedKind, nil
+	}
 	if err != nil {
 		return "", fmt.Errorf("choosing servers with scripts/servers.sh: %w", err)
 	}
@@ -76,12 +82,12 @@ func findClone() (root string, ok bool) {
 // call starts three. Without real servers the test is skipped, or fails if it is in a clone and CI is set.
 func NeedServers(t *testing.T) {
 	t.Helper()
-	err := startOnce()
-	maySkip := errors.Is(err, errNotInClone) || errors.Is(err, errNoRealServer) && os.Getenv("CI") == ""
-	if maySkip {
+	switch err := startOnce(); {
+	case errors.Is(err, errNotInClone):
 		t.Skip(err)
-	}
-	if err != nil {
+	case errors.Is(err, errNoRealServer) && os.Getenv("CI") == "":
+		t.Skip(err)
+	case err != nil:
 		t.Fatal(err)
 	}
 }

@@ -54,7 +54,7 @@ func run(args []string) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, servers.Close()) }()
-	fmt.Fprintln(os.Stderr, "redistest: started", servers)
+	fmt.Fprintln(os.Stderr, "redistest: started", servers) // scripts/conformance.sh reads this
 
 	cmd := exec.CommandContext(ctx, args[0], args[1:]...)
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = os.Stdin, os.Stdout, os.Stderr
