@@ -40,7 +40,7 @@ func focusedPlan(seed uint64, broken assumption, faults ...sim.Fault) *plan {
 			},
 		},
 		faultDuration: 90 * second,
-		faultyPhase:   workload.Phase{Features: workload.AllFeatures, MaxHold: expiry, MaxPause: expiry / 2},
+		firstPhase:    workload.Phase{Features: workload.AllFeatures, MaxHold: expiry, MaxPause: expiry / 2},
 		machineFaults: faults, faultInterval: expiry / 5, maxNodesOut: 1,
 		unreachableNode: noNode, slowNode: noNode, broken: broken,
 	}
@@ -101,7 +101,7 @@ func TestBrokenAssumptionsAreDetected(t *testing.T) {
 			name: "a clock is set back too far",
 			plan: func(seed uint64) *plan {
 				p := focusedPlan(seed, clockSetBack, sim.NodeClockStepped)
-				p.faultyPhase.MaxPause, p.faultInterval, p.faultDuration = 40*time.Minute, 20*time.Minute, 8*time.Hour
+				p.firstPhase.MaxPause, p.faultInterval, p.faultDuration = 40*time.Minute, 20*time.Minute, 8*time.Hour
 				return p
 			},
 			fail: tokens, intact: exclusion,

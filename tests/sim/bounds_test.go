@@ -12,7 +12,7 @@ import (
 
 func (p *plan) calmPhase() workload.Phase {
 	phase := workload.Phase{
-		Features: workload.BoundedFeatures, MaxHold: 200 * ms, MaxPause: max(p.faultyPhase.MaxPause, 2*second),
+		Features: workload.BoundedFeatures, MaxHold: 200 * ms, MaxPause: max(p.firstPhase.MaxPause, 2*second),
 	}
 	if p.busyCalm {
 		phase.MaxPause = 2 * second

@@ -24,9 +24,10 @@ type plan struct {
 	clients  int
 	workload workload.Config
 
-	// The first period of the run has faults.
+	// The first period of the run has faults, unless the plan is healthy. Then it is the only period.
+	healthy        bool
 	faultDuration  time.Duration
-	faultyPhase    workload.Phase
+	firstPhase     workload.Phase
 	networkFaults  sim.Faults
 	machineFaults  []sim.Fault
 	faultInterval  time.Duration // the mean time between machine faults
@@ -96,11 +97,33 @@ func newPlan(seed uint64) *plan {
 	return p
 }
 
+// newHealthyPlan returns a plan with the default options, many workers and no faults. Every call must work, and
+// every lease must last.
+func newHealthyPlan(seed uint64, nodes, names int) *plan {
+	const expiry = 30 * second
+	return &plan{
+		cluster: sim.Config{Seed: seed, Nodes: nodes, MaxLatency: ms},
+		clients: 3,
+		workload: workload.Config{
+			Names: names, Workers: 30, VirtualTime: true,
+			Options: redlatch.Options{
+				Expiry: expiry, Timeout: 3 * second, MaxBusyWait: 800 * ms, TokenRetention: 5 * second,
+			},
+		},
+		healthy: true,
+		firstPhase: workload.Phase{
+			Features: workload.AllFeatures, MaxHold: 3 * expiry, MaxPause: expiry / 10,
+			NodesWork: true, LeasesLast: true,
+		},
+		cannotPipeline: 1, cannotSubscribe: 1, unreachableNode: noNode, slowNode: noNode,
+	}
+}
+
 func (p *plan) chooseLoad(r chooser) {
 	// Some bugs need several rare things to coincide. Runs that concentrate on a few features find them sooner than
 	// an even mix does (Groce et al., "Swarm Testing", 2012). Faults are chosen in the same way.
 	expiry := p.workload.Options.Expiry
-	phase := &p.faultyPhase
+	phase := &p.firstPhase
 	phase.Features, phase.Emphasis = workload.AllFeatures, workload.Features(r.Uint32()&r.Uint32())
 	phase.MaxHold = pick(r, 50*ms, expiry/4, expiry, 3*expiry)
 
@@ -124,7 +147,7 @@ func (p *plan) chooseLoad(r chooser) {
 // holds and pauses, a process hardly ever asks for permits again within tuning.MaxCohortDuration.
 func (p *plan) useHotSemaphore() {
 	p.workload.Workers = max(p.workload.Workers, 3)
-	p.faultyPhase = workload.Phase{HotSemaphore: true, MaxHold: 10 * ms, MaxPause: 10 * ms}
+	p.firstPhase = workload.Phase{HotSemaphore: true, MaxHold: 10 * ms, MaxPause: 10 * ms}
 	p.faultDuration, p.faultInterval = 3*second, second
 }
 

@@ -70,15 +70,20 @@ func simulate(t *testing.T, p *plan) (res *result) {
 
 func (r *run) execute() *result {
 	r.start = time.Now()
-	r.load = workload.New(r.workload, r.faultyPhase, r.ledger.Add)
+	r.load = workload.New(r.workload, r.firstPhase, r.ledger.Add)
 	r.alive = make([]process, r.clients)
 	for position := range r.alive {
 		r.startProcess(position)
 	}
 
-	r.injectFaults()
 	var rules checker.Rules
-	if r.broken == nothing {
+	switch {
+	case r.healthy:
+		r.watchKeys()
+	case r.broken != nothing:
+		r.injectFaults()
+	default:
+		r.injectFaults()
 		rules = r.calmDown()
 	}
 	r.load.Stop()
@@ -92,6 +97,17 @@ func (r *run) execute() *result {
 		res.faults[string(fault)] = n
 	}
 	return res
+}
+
+// watchKeys lets the clients run until leases have needed several extensions, and checks the keys' TTLs meanwhile.
+func (r *run) watchKeys() {
+	const extensions = 7
+	for range extensions {
+		time.Sleep(r.workload.Options.Expiry / 3)
+		for _, node := range r.network.Nodes {
+			r.workload.CheckKeys(r.ledger.Add, false, node.Command)
+		}
+	}
 }
 
 // forgetSlot exempts slots from the check if they may have been evicted.
@@ -173,6 +189,9 @@ func (r *run) violated(rule, format string, args ...any) {
 // everything else must expire.
 func (r *run) checkNodes() {
 	time.Sleep(10 * second) // for the calls that are in flight
+	if r.healthy {
+		time.Sleep(r.workload.MaxTTL()) // without a calm period, minimum holds and fixed TTLs have yet to run out
+	}
 	for _, node := range r.network.Nodes {
 		for _, err := range node.ScriptErrors() {
 			r.violated(ruleScript, "%v: %v", node, err)

@@ -96,6 +96,25 @@ func TestSimulationOfAHotSemaphore(t *testing.T) {
 	}
 }
 
+// Some bugs take a mix of all features under load, rather than a fault. With one name, most workers wait. With
+// many, most hold a lock.
+func TestSimulationOfHealthyNodesUnderLoad(t *testing.T) {
+	useOneProcessor(t)
+	for _, nodes := range []int{1, 3} {
+		for _, names := range []int{1, 15} {
+			t.Run(fmt.Sprintf("%d nodes, %d names", nodes, names), func(t *testing.T) {
+				res := simulate(t, newHealthyPlan(*firstSeed, nodes, names))
+				for _, v := range res.violations {
+					t.Error(v)
+				}
+				if res.outcomes[workload.CountGrants] == 0 {
+					t.Errorf("no lock was granted:\n%v", res.outcomes)
+				}
+			})
+		}
+	}
+}
+
 func isFinished(completed uint64, total *result) bool {
 	switch {
 	case *hours > 0:

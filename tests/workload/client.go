@@ -26,8 +26,6 @@ type ClientConfig struct {
 	// WantsMostPermits makes the client ask for just over half of a hot semaphore's permits. Its workers then follow each
 	// other as they do on a mutex, while other clients' permits come and go beside them.
 	WantsMostPermits bool
-	// Database names the data that Nodes lead to. Clients with different databases do not share locks.
-	Database string
 }
 
 // A Client stands for one instance of an application.

@@ -82,7 +82,6 @@ func (w *worker) newLock(p *provider, kind lockKind, index int) lock {
 		l.Locker = l.semaphore.LockerN(weight)
 		l.template = checker.Acquisition{Name: l.Name(), Kind: checker.Permit, Weight: weight, Limit: limit}
 	}
-	l.template.Name = w.client.Database + l.template.Name
 	return l
 }
 

@@ -1,5 +1,5 @@
 // Package workload uses the whole public API at random, and checks every promise that a client can observe. The
-// simulation, the chaos test and the load test all run it, and differ only in what they do to the servers.
+// simulation and the chaos test both run it, and differ only in what they do to the servers.
 //
 // A [Workload] runs the clients of one process. Each [Client] has a provider and several workers, and each worker
 // performs one random operation after another; worker.go lists them. The current [Phase] says which operations
