@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"regexp"
 	"strings"
 	"testing"
@@ -92,45 +91,4 @@ func TestAdapterPanicIsReturnedAsError(t *testing.T) {
 	if err := locks.Ping(context.Background()); err == nil || !strings.Contains(err.Error(), "a bug in the client") {
 		t.Errorf("Ping() = %v, want the panic's message", err)
 	}
-}
-
-// Each Go block in these documents must be an excerpt from a source file, so that the compiler checks it.
-func TestDocsQuoteCompiledCode(t *testing.T) {
-	sources := map[string][]string{
-		"../docs/adapters.md": {"internal/example/*.go", "redistest/conformance_test.go"},
-		"../docs/clients.md":  {"../adapters/*/example_test.go", "../tests/servers/examples_test.go"},
-	}
-	unindent := strings.NewReplacer("\t", "").Replace
-
-	for doc, patterns := range sources {
-		var source string
-		for _, pattern := range patterns {
-			files, _ := filepath.Glob(pattern)
-			if len(files) == 0 {
-				t.Skip("a download of this module does not include the other modules")
-			}
-			for _, file := range files {
-				source += unindent(readFile(t, file))
-			}
-		}
-
-		blocks := regexp.MustCompile("(?s)```go\n(.*?)```").FindAllStringSubmatch(readFile(t, doc), -1)
-		if len(blocks) == 0 {
-			t.Errorf("%s has no code", doc)
-		}
-		for _, block := range blocks {
-			if !strings.Contains(source, unindent(block[1])) {
-				t.Errorf("this code in %s is not in %s:\n%s", doc, patterns, block[1])
-			}
-		}
-	}
-}
-
-func readFile(t *testing.T, name string) string {
-	t.Helper()
-	data, err := os.ReadFile(name)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return string(data)
 }

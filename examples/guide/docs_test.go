@@ -50,18 +50,25 @@ func goBlocks(t *testing.T, document string) (blocks []string) {
 	return blocks
 }
 
-func TestDocumentsShowCodeThatTestsRun(t *testing.T) {
-	packages := map[string]string{
-		"docs/guide.md":             "examples/guide",
-		"docs/testing-your-code.md": "examples/guide",
-		"docs/migrate.md":           "examples/migrate",
-		"docs/monitoring.md":        "examples/monitoring",
+func TestDocumentsQuoteCompiledCode(t *testing.T) {
+	packages := map[string][]string{
+		"docs/adapters.md":          {"conformance/internal/example", "conformance/redistest"},
+		"docs/clients.md":           {"adapters/*", "tests/servers"},
+		"docs/guide.md":             {"examples/guide"},
+		"docs/migrate.md":           {"examples/migrate"},
+		"docs/monitoring.md":        {"examples/monitoring"},
+		"docs/testing-your-code.md": {"examples/guide"},
 	}
-	for document, dir := range packages {
-		source := readPackage(t, dir)
+	unindent := strings.NewReplacer("\t", "").Replace
+
+	for document, dirs := range packages {
+		var source string
+		for _, dir := range dirs {
+			source += unindent(readPackage(t, dir))
+		}
 		for _, block := range goBlocks(t, document) {
-			if !strings.Contains(source, block) {
-				t.Errorf("%s shows code that is not in %s:\n%s", document, dir, block)
+			if !strings.Contains(source, unindent(block)) {
+				t.Errorf("%s shows code that is not in %s:\n%s", document, dirs, block)
 			}
 		}
 	}

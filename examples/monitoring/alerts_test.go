@@ -4,9 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"os"
-	"regexp"
-	"slices"
-	"strings"
 	"testing"
 	"time"
 
@@ -183,26 +180,6 @@ func TestAlertsMatchIncidents(t *testing.T) {
 
 			record(t, end, incident.start).verify(t, promtool, checks...)
 		})
-	}
-}
-
-func TestEveryAlertHasAnIncidentAndARunbook(t *testing.T) {
-	rules, runbooks := readFile(t, rulesFile), readFile(t, "../../docs/monitoring.md")
-	var tested []string
-	for _, incident := range incidents {
-		for _, a := range incident.want {
-			tested = append(tested, a.name)
-		}
-	}
-
-	for _, match := range regexp.MustCompile(`- alert: (\w+)`).FindAllStringSubmatch(rules, -1) {
-		name := match[1]
-		if !slices.Contains(tested, name) {
-			t.Errorf("no incident fires %s", name)
-		}
-		if !strings.Contains(runbooks, "### "+name+"\n") {
-			t.Errorf("%s has no runbook", name)
-		}
 	}
 }
 

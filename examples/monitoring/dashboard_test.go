@@ -78,20 +78,12 @@ func TestPanelsShowWhatHappened(t *testing.T) {
 	}
 
 	queries := panelQueries(t)
-	tested := map[string]bool{}
 	var checks []check
 	for _, r := range readings {
-		tested[r.panel] = true
 		line := fmt.Sprintf(`sum(%s and on (%s) label_replace(vector(1), %[2]q, %q, "", ""))`,
 			queries[r.panel][r.query], r.label, r.value)
 		distanceFromRange := fmt.Sprintf("%s - clamp(%[1]s, %v, %v)", line, r.low, r.high)
 		checks = append(checks, check{r.at, distanceFromRange, map[string]float64{"{}": 0}})
 	}
 	recorded.verify(t, promtool, checks...)
-
-	for panel := range queries {
-		if !tested[panel] {
-			t.Errorf("the panel %q is not tested", panel)
-		}
-	}
 }

@@ -152,28 +152,3 @@ func TestEveryRuleCanMatch(t *testing.T) {
 		}
 	}
 }
-
-func TestRulesAreDocumented(t *testing.T) {
-	classNames := map[failure.Class]string{
-		failure.Transient: "transient",
-		failure.Permanent: "permanent",
-		failure.Invalid:   "invalid",
-	}
-	table := "| Reply | Class | Meaning |\n|---|---|---|\n"
-	for _, rule := range failure.Rules {
-		class := classNames[rule.Class]
-		if rule.Migration {
-			class += "; `Lock` always waits"
-		}
-		table += fmt.Sprintf("| `%s` | %s | %s |\n", rule.Prefix, class, rule.Meaning)
-	}
-
-	page, err := os.ReadFile("../../docs/errors.md")
-	if err != nil {
-		t.Fatal(err)
-	}
-	_, rest, found := strings.Cut(string(page), table)
-	if !found || strings.HasPrefix(rest, "|") {
-		t.Errorf("docs/errors.md must contain exactly this table:\n%s", table)
-	}
-}

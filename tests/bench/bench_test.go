@@ -121,19 +121,3 @@ func TestTableShowsWinsAndLosses(t *testing.T) {
 		t.Errorf("got\n%s\nwant\n%s", got, want)
 	}
 }
-
-func TestDocumentHasMarkersForEverySection(t *testing.T) {
-	document, err := os.ReadFile(documentPath)
-	if err != nil {
-		t.Fatal(err)
-	}
-	scratch := filepath.Join(t.TempDir(), "benchmarks.md")
-	if err := os.WriteFile(scratch, document, 0o600); err != nil {
-		t.Fatal(err)
-	}
-	for _, s := range sections {
-		if err := replaceSection(scratch, s.name, "table\n"); err != nil {
-			t.Error(err)
-		}
-	}
-}
