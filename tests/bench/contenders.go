@@ -11,9 +11,7 @@ import (
 	"github.com/redis/rueidis"
 
 	"github.com/redlatch/redlatch"
-	goredisadapter "github.com/redlatch/redlatch/adapters/goredis"
-	redigoadapter "github.com/redlatch/redlatch/adapters/redigo"
-	rueidisadapter "github.com/redlatch/redlatch/adapters/rueidis"
+	"github.com/redlatch/redlatch/tests/clients"
 )
 
 // A contender is a library on a particular Redis client.
@@ -56,10 +54,10 @@ var allContenders = []contender{
 	{"bare go-redis, again", connectBareGoRedis}, // shows the noise
 	{"bare redigo", connectBareRedigo},
 	{"bare rueidis", connectBareRueidis},
-	{redlatchGoRedis, connectRedlatch(goRedisNode, false)},
-	{"redlatch on redigo", connectRedlatch(redigoNode, false)},
-	{"redlatch on rueidis", connectRedlatch(rueidisNode, false)},
-	{fencingGoRedis, connectRedlatch(goRedisNode, true)},
+	{redlatchGoRedis, connectRedlatch(clients.GoRedis, false)},
+	{"redlatch on redigo", connectRedlatch(clients.Redigo, false)},
+	{"redlatch on rueidis", connectRedlatch(clients.Rueidis, false)},
+	{fencingGoRedis, connectRedlatch(clients.GoRedis, true)},
 	{redsyncGoRedis, connectRedsync(goRedisPool)},
 	{redsyncRedigo, connectRedsync(redigoPool)},
 	{redislockGoRedis, connectRedislock},
@@ -79,37 +77,24 @@ func contendersNamed(names ...string) []contender {
 
 func newGoRedis(addr string) *goredis.Client { return goredis.NewClient(&goredis.Options{Addr: addr}) }
 
-// newRedigo sets MaxIdle because the default, zero, opens a new connection for every command.
+// redigoMaxIdle replaces the default of zero, which opens a new connection for every command.
+const redigoMaxIdle = 128
+
 func newRedigo(addr string) *redigo.Pool {
-	return &redigo.Pool{MaxIdle: 128, Dial: func() (redigo.Conn, error) { return redigo.Dial("tcp", addr) }}
+	return &redigo.Pool{MaxIdle: redigoMaxIdle, Dial: func() (redigo.Conn, error) { return redigo.Dial("tcp", addr) }}
 }
 
 func rueidisOptions(addr string) rueidis.ClientOption {
 	return rueidis.ClientOption{InitAddress: []string{addr}}
 }
 
-func goRedisNode(addr string) (redlatch.Scripter, error) {
-	return goredisadapter.New(newGoRedis(addr)), nil
-}
-
-func redigoNode(addr string) (redlatch.Scripter, error) {
-	return redigoadapter.New(newRedigo(addr)), nil
-}
-
-func rueidisNode(addr string) (redlatch.Scripter, error) {
-	client, err := rueidis.NewClient(rueidisOptions(addr))
-	return rueidisadapter.New(client), err
-}
-
 // connectRedlatch returns a connect function. Reading the token makes a release more expensive,
 // because the nodes then have to remember it.
-func connectRedlatch(
-	newNode func(addr string) (redlatch.Scripter, error), readToken bool,
-) func([]string, time.Duration) (lockFunc, error) {
+func connectRedlatch(client string, readToken bool) func([]string, time.Duration) (lockFunc, error) {
 	return func(addrs []string, ttl time.Duration) (lockFunc, error) {
 		var nodes []redlatch.Scripter
 		for _, addr := range addrs {
-			node, err := newNode(addr)
+			node, _, err := clients.Dial(client, clients.Endpoint{Addrs: []string{addr}, MaxIdle: redigoMaxIdle})
 			if err != nil {
 				return nil, err
 			}

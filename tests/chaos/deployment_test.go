@@ -15,7 +15,7 @@ import (
 
 	"github.com/redlatch/redlatch/conformance/redistest"
 	"github.com/redlatch/redlatch/internal/keys"
-	"github.com/redlatch/redlatch/tests/workload/adapter"
+	"github.com/redlatch/redlatch/tests/clients"
 )
 
 // A deployment is the servers of one round, and the schedules of the faults to inject into them.
@@ -26,7 +26,7 @@ type deployment struct {
 
 	// node is set for Sentinel and Cluster, where all the servers together are one node. Their clients discover
 	// the servers' real addresses, so they cannot be made to use proxies.
-	node *adapter.Node
+	node *clients.Endpoint
 }
 
 // A deployFunc starts the servers for the round with the given number, and stops them when the test ends.
@@ -70,7 +70,7 @@ func independentServers(count int) deployFunc {
 func sentinel(t *testing.T, round int) *deployment {
 	s := redistest.StartSentinel(t, serverConfig(t, round))
 	d := newDeployment(t, s.Servers())
-	d.node = &adapter.Node{Addrs: s.Addrs(), Primary: s.Name()}
+	d.node = &clients.Endpoint{Addrs: s.Addrs(), PrimaryName: s.Name(), SentinelRefresh: time.Second}
 	d.settings.MinReplicas = len(d.servers) - 1 // any of the replicas may be promoted
 
 	// On a busy machine, the sentinels would otherwise fail over by themselves, even after the faults have stopped.
@@ -153,7 +153,7 @@ func healthyPrimary(s *redistest.Sentinel) (*redistest.Server, error) {
 func cluster(t *testing.T, round int) *deployment {
 	servers := redistest.StartCluster(t, serverConfig(t, round))
 	d := newDeployment(t, servers)
-	d.node = &adapter.Node{Addrs: redistest.Addrs(servers)}
+	d.node = &clients.Endpoint{Addrs: redistest.Addrs(servers)}
 
 	var serverFaults, migrations []fault
 	for _, s := range d.servers {

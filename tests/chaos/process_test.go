@@ -15,8 +15,8 @@ import (
 	"time"
 
 	"github.com/redlatch/redlatch"
+	"github.com/redlatch/redlatch/tests/clients"
 	"github.com/redlatch/redlatch/tests/workload"
-	"github.com/redlatch/redlatch/tests/workload/adapter"
 )
 
 // The test binary runs itself as a worker process, with a task in this environment variable. The worker reads
@@ -27,11 +27,11 @@ const taskVariable = "REDLATCH_CHAOS_TASK"
 type task struct {
 	Name      string // unique in the round
 	Seed      uint64
-	Client    string // see package adapter
+	Client    string // see package clients
 	Tuned     bool
 	Minimal   bool // the second provider gets only the two methods of a Scripter
 	FailsOver bool // the node is a Sentinel deployment or a Cluster
-	Nodes     []adapter.Node
+	Nodes     []clients.Endpoint
 	Settings  settings
 	Phase     workload.Phase // the first
 }
@@ -50,10 +50,11 @@ func runWorker(t task) error {
 
 	var nodes, minimalNodes []redlatch.Scripter
 	for _, node := range t.Nodes {
+		node.MaxIdle, node.Tuned = 16, t.Tuned
 		var s redlatch.Scripter
 		var closeClient func()
 		err := retry(func() (err error) {
-			s, closeClient, err = adapter.Dial(t.Client, node, t.Tuned)
+			s, closeClient, err = clients.Dial(t.Client, node)
 			return err
 		})
 		if err != nil {

@@ -14,8 +14,8 @@ import (
 	"github.com/redlatch/redlatch/internal/backoff"
 	"github.com/redlatch/redlatch/internal/testkit/proxy"
 	"github.com/redlatch/redlatch/tests/checker"
+	"github.com/redlatch/redlatch/tests/clients"
 	"github.com/redlatch/redlatch/tests/workload"
-	"github.com/redlatch/redlatch/tests/workload/adapter"
 )
 
 const (
@@ -128,15 +128,15 @@ func (r *round) run(faultDuration time.Duration) {
 
 // startProcesses starts a process for each Redis client, and adds the faults of processes and links.
 func (r *round) startProcesses() {
-	for _, client := range adapter.All {
-		if r.node != nil && client == adapter.Redigo {
+	for _, client := range clients.All {
+		if r.node != nil && client == clients.Redigo {
 			continue
 		}
 
 		p := &process{ledger: &r.ledger}
 		p.task = task{Client: client, Seed: r.rng.Uint64(), Settings: r.settings, Phase: longHolds}
 		if r.node != nil {
-			p.task.Nodes, p.task.FailsOver = []adapter.Node{*r.node}, true
+			p.task.Nodes, p.task.FailsOver = []clients.Endpoint{*r.node}, true
 		} else {
 			p.task.Nodes, p.task.Minimal = r.startProxies(), r.rng.IntN(2) == 0
 		}
@@ -151,7 +151,7 @@ func (r *round) startProcesses() {
 }
 
 // startProxies returns a path to each server for one process.
-func (r *round) startProxies() (nodes []adapter.Node) {
+func (r *round) startProxies() (nodes []clients.Endpoint) {
 	var links []*proxy.Proxy
 	for _, s := range r.servers {
 		link, err := proxy.Start(s.Addr())
@@ -159,7 +159,7 @@ func (r *round) startProxies() (nodes []adapter.Node) {
 			r.t.Fatal(err)
 		}
 		r.t.Cleanup(link.Close)
-		links, nodes = append(links, link), append(nodes, adapter.Node{Addrs: []string{link.Addr()}})
+		links, nodes = append(links, link), append(nodes, clients.Endpoint{Addrs: []string{link.Addr()}})
 		r.schedules = append(r.schedules, linkFaults(link))
 	}
 	r.schedules = append(r.schedules, partitionFaults(links))
@@ -210,7 +210,7 @@ func (r *round) injectFaults(d time.Duration) error {
 func (r *round) calmDown() (rules checker.Rules, wasFast bool) {
 	var servers []workload.CommandFunc
 	for _, s := range r.servers {
-		servers = append(servers, adapter.Commands(r.t, s.Addr()))
+		servers = append(servers, s.do)
 	}
 	stopWatching := workload.WatchForStalls(servers...)
 

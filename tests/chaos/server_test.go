@@ -14,6 +14,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/redlatch/redlatch/conformance/redistest"
+	"github.com/redlatch/redlatch/internal/testkit/resp"
 )
 
 // A server is a Redis server into which faults are injected.
@@ -29,6 +30,13 @@ func commandAs(password, addr string, args ...any) (any, error) {
 	client := redis.NewClient(&redis.Options{Addr: addr, Password: password, ReadTimeout: time.Minute, MaxRetries: -1})
 	defer client.Close()
 	return client.Do(context.Background(), args...).Result()
+}
+
+// do is the server's workload.CommandFunc.
+func (s *server) do(args ...string) (any, error) {
+	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
+	defer cancel()
+	return resp.Do(ctx, s.Addr(), args...)
 }
 
 // send returns a function that runs a command and discards the reply.

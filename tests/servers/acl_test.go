@@ -94,7 +94,7 @@ func endpointsWith(t *testing.T, servers []*server, rights ...[]string) []endpoi
 	username, password := addUser(t, servers, rights...)
 	endpoints := endpointsOf(servers)
 	for i := range endpoints {
-		endpoints[i].username, endpoints[i].password = username, password
+		endpoints[i].Username, endpoints[i].Password = username, password
 	}
 	return endpoints
 }
@@ -222,7 +222,7 @@ func useEveryFeature(ctx context.Context, p *redlatch.Provider, name string) err
 func runScenario(t *testing.T, c client, endpoints []endpoint, use scenario) error {
 	t.Helper()
 	p := c.connect(t, &redlatch.Options{KeyPrefix: aclKeyPrefix}, endpoints...)
-	return use(testContext(t), p, endpoints[0].username)
+	return use(testContext(t), p, endpoints[0].Username)
 }
 
 // clientRights returns what a client needs for its own purposes.
@@ -280,7 +280,7 @@ func TestDocumentedUserCanUseCluster(t *testing.T) {
 	for _, c := range clusterClients {
 		t.Run(c.name, func(t *testing.T) {
 			e := cluster.endpoint()
-			e.username, e.password = addUser(t, cluster.primaries, doc.rights, doc.clientRights(t, c, true))
+			e.Username, e.Password = addUser(t, cluster.primaries, doc.rights, doc.clientRights(t, c, true))
 			if err := runScenario(t, c, []endpoint{e}, useEveryFeature); err != nil {
 				t.Error(err)
 			}

@@ -76,9 +76,9 @@ func (c *cluster) awaitAgreement(t *testing.T) {
 func (s *server) clusterID(t *testing.T) string { return s.do(t, "CLUSTER", "MYID").(string) }
 
 func (c *cluster) endpoint() endpoint {
-	e := endpoint{isCluster: true}
+	e := endpoint{IsCluster: true}
 	for _, s := range c.primaries {
-		e.addrs = append(e.addrs, s.Addr())
+		e.Addrs = append(e.Addrs, s.Addr())
 	}
 	return e
 }
@@ -192,7 +192,7 @@ func TestLeasesSurviveKilledClusterPrimary(t *testing.T) {
 	redistest.Do(t, primary.Kill)
 	eventually(t, "the replica is promoted", func() bool { return replica.info("role") == "master" })
 
-	rival := goRedisClient.connect(t, nil, endpoint{addrs: []string{replica.Addr()}, isCluster: true})
+	rival := goRedisClient.connect(t, nil, endpoint{Addrs: []string{replica.Addr()}, IsCluster: true})
 	for _, h := range holders {
 		h.mustStillHold(t, rival)
 	}

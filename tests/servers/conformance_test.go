@@ -14,7 +14,7 @@ func testConformance(t *testing.T, clients []client, e endpoint, discovers strin
 	for _, c := range clients {
 		t.Run(c.name, func(t *testing.T) {
 			dial := func(t *testing.T, _ string) core.Scripter { return c.dial(t, e) }
-			conformance.Run(t, e.addrs, dial, &conformance.Options{Discovers: discovers})
+			conformance.Run(t, e.Addrs, dial, &conformance.Options{Discovers: discovers})
 		})
 	}
 }

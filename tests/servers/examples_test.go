@@ -36,12 +36,12 @@ var exampleClients = []client{
 
 func dialGoRedisExample(t testing.TB, e endpoint) core.Scripter {
 	var c *redis.Client
-	if e.primaryName == "" {
-		c = redis.NewClient(&redis.Options{Addr: e.addrs[0]})
+	if e.PrimaryName == "" {
+		c = redis.NewClient(&redis.Options{Addr: e.Addrs[0]})
 	} else {
 		c = redis.NewFailoverClient(&redis.FailoverOptions{
-			MasterName:    e.primaryName,
-			SentinelAddrs: e.addrs,
+			MasterName:    e.PrimaryName,
+			SentinelAddrs: e.Addrs,
 			Dialer:        redis.NewDialer(&redis.Options{DialTimeout: time.Second}),
 			DialerRetries: 1,
 			ReadTimeout:   time.Second,
@@ -53,9 +53,9 @@ func dialGoRedisExample(t testing.TB, e endpoint) core.Scripter {
 
 func dialRedigoExample(t testing.TB, e endpoint) core.Scripter {
 	pool := newExamplePool(e)
-	if e.primaryName != "" {
+	if e.PrimaryName != "" {
 		pool.DialContext = func(ctx context.Context) (redigo.Conn, error) {
-			addr, err := lookUpPrimary(ctx, e)
+			addr, err := e.LookUpPrimary(ctx)
 			if err != nil {
 				return nil, err
 			}
@@ -71,17 +71,17 @@ func newExamplePool(e endpoint) *redigo.Pool {
 		MaxIdle:     16,
 		IdleTimeout: 3 * time.Minute,
 		DialContext: func(ctx context.Context) (redigo.Conn, error) {
-			return redigo.DialContext(ctx, "tcp", e.addrs[0], redigo.DialReadTimeout(3*time.Second))
+			return redigo.DialContext(ctx, "tcp", e.Addrs[0], redigo.DialReadTimeout(3*time.Second))
 		},
 	}
 }
 
 func dialRueidisExample(t testing.TB, e endpoint) core.Scripter {
 	t.Helper()
-	opts := rueidis.ClientOption{InitAddress: slices.Clone(e.addrs)}
-	if e.primaryName != "" {
+	opts := rueidis.ClientOption{InitAddress: slices.Clone(e.Addrs)}
+	if e.PrimaryName != "" {
 		opts.Sentinel = rueidis.SentinelOption{
-			MasterSet: e.primaryName,
+			MasterSet: e.PrimaryName,
 			Dialer:    net.Dialer{Timeout: time.Second, KeepAlive: time.Second},
 		}
 	}
@@ -95,10 +95,10 @@ func dialRueidisExample(t testing.TB, e endpoint) core.Scripter {
 
 func dialValkeyExample(t testing.TB, e endpoint) core.Scripter {
 	t.Helper()
-	opts := valkey.ClientOption{InitAddress: slices.Clone(e.addrs)}
-	if e.primaryName != "" {
+	opts := valkey.ClientOption{InitAddress: slices.Clone(e.Addrs)}
+	if e.PrimaryName != "" {
 		opts.Sentinel = valkey.SentinelOption{
-			MasterSet: e.primaryName,
+			MasterSet: e.PrimaryName,
 			Dialer:    net.Dialer{Timeout: time.Second, KeepAlive: time.Second},
 		}
 	}
@@ -171,10 +171,10 @@ var (
 	// toDocumented replaces what this file has to write differently from the documentation.
 	toDocumented = strings.NewReplacer(
 		"redigo.", "redis.",
-		"e.primaryName", `"main"`,
-		"e.addrs[0]", `"localhost:6379"`,
-		"slices.Clone(e.addrs)", `[]string{"localhost:6379"}`,
-		"e.addrs", `[]string{"sentinel-0:26379", "sentinel-1:26379", "sentinel-2:26379"}`,
+		"e.PrimaryName", `"main"`,
+		"e.Addrs[0]", `"localhost:6379"`,
+		"slices.Clone(e.Addrs)", `[]string{"localhost:6379"}`,
+		"e.Addrs", `[]string{"sentinel-0:26379", "sentinel-1:26379", "sentinel-2:26379"}`,
 	)
 )
 

@@ -51,7 +51,7 @@ func TestDatabasesOfOneServerAreNotSeparateNodes(t *testing.T) {
 	forEachClient(t, func(t *testing.T, c client) {
 		endpoints := endpointsOf([]*server{s, s, s})
 		for i := range endpoints {
-			endpoints[i].database = i + 1
+			endpoints[i].Database = i + 1
 		}
 		_, err := c.connect(t, nil, endpoints...).Mutex(c.name).Lock(testContext(t))
 		if !errors.Is(err, redlatch.ErrInvalid) {
@@ -78,8 +78,8 @@ func TestWrongPasswordEndsWaitForReady(t *testing.T) {
 			endpoints := endpointsWith(t, servers, allRights)
 			p := c.connect(t, nil, endpoints...)
 			for _, s := range servers[:numWrong] {
-				s.do(t, "ACL", "SETUSER", endpoints[0].username, "resetpass", ">changed")
-				s.do(t, "CLIENT", "KILL", "USER", endpoints[0].username)
+				s.do(t, "ACL", "SETUSER", endpoints[0].Username, "resetpass", ">changed")
+				s.do(t, "CLIENT", "KILL", "USER", endpoints[0].Username)
 			}
 
 			ctx := testContext(t)

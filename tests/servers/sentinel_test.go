@@ -59,7 +59,7 @@ func (g *sentinelGroup) removeLastReplica(t testing.TB) {
 	}
 }
 
-func (g *sentinelGroup) endpoint() endpoint { return endpoint{addrs: g.Addrs(), primaryName: g.Name()} }
+func (g *sentinelGroup) endpoint() endpoint { return endpoint{Addrs: g.Addrs(), PrimaryName: g.Name()} }
 
 func (g *sentinelGroup) awaitReplicas(t testing.TB) {
 	t.Helper()

@@ -298,7 +298,7 @@ func terminateTLS(t *testing.T, s *server) endpoint {
 	}()
 
 	e := endpointAt(listener.Addr().String())
-	e.tls = &tls.Config{RootCAs: certified.Client().Transport.(*http.Transport).TLSClientConfig.RootCAs}
+	e.TLS = &tls.Config{RootCAs: certified.Client().Transport.(*http.Transport).TLSClientConfig.RootCAs}
 	return e
 }
 
@@ -318,19 +318,19 @@ func TestWaitersWithDifferentTTLsShareConnections(t *testing.T) {
 				p := c.connect(t, nil, e)
 
 				for i := range numWaiters {
-					name := fmt.Sprint(e.username, "/", i)
+					name := fmt.Sprint(e.Username, "/", i)
 					s.do(t, "SET", name, "another holder")
 					ttl := time.Minute * time.Duration(1+i%numTTLs)
 					mutex := p.Mutex(name).With(redlatch.LockOptions{TTL: ttl})
 					startWaiter(t, mutex)
 				}
 				eventually(t, "all waiters are queued and subscribed", func() bool {
-					queues := s.control.Keys(t.Context(), e.username+"/*:redlatch:queue").Val()
-					_, subscriptions := countConnections(t, s, e.username)
+					queues := s.control.Keys(t.Context(), e.Username+"/*:redlatch:queue").Val()
+					_, subscriptions := countConnections(t, s, e.Username)
 					return len(queues) == numWaiters && subscriptions > 0
 				})
 
-				connections, subscriptions := countConnections(t, s, e.username)
+				connections, subscriptions := countConnections(t, s, e.Username)
 				t.Logf("%d connections, of which %d subscribed", connections, subscriptions)
 				if connections > maxConnections || subscriptions != 1 {
 					t.Errorf("want at most %d connections, and one subscription", maxConnections)
@@ -356,19 +356,19 @@ func TestWaitersWithDifferentTTLsShareOneQueueEntry(t *testing.T) {
 				e := endpointsWith(t, []*server{s}, allRights)[0]
 				p := c.connect(t, opts, e)
 
-				s.do(t, "SET", e.username, "another holder")
+				s.do(t, "SET", e.Username, "another holder")
 				for i := range numWaiters {
 					ttl := time.Minute * time.Duration(1+i%numTTLs)
-					mutex := p.Mutex(e.username).With(redlatch.LockOptions{TTL: ttl})
+					mutex := p.Mutex(e.Username).With(redlatch.LockOptions{TTL: ttl})
 					startWaiter(t, mutex)
 				}
 				eventually(t, "all callers are waiting and subscribed", func() bool {
-					_, subscriptions := countConnections(t, s, e.username)
+					_, subscriptions := countConnections(t, s, e.Username)
 					return waiting.Load() == numWaiters && subscriptions > 0
 				})
 
-				connections, _ := countConnections(t, s, e.username)
-				entries := s.control.ZCard(t.Context(), keys.SiblingPrefix(e.username)+"queue").Val()
+				connections, _ := countConnections(t, s, e.Username)
+				entries := s.control.ZCard(t.Context(), keys.SiblingPrefix(e.Username)+"queue").Val()
 				t.Logf("%d connections and %d queue entries", connections, entries)
 				if entries != 1 {
 					t.Error("want one queue entry, so that only one call is in flight at a time")

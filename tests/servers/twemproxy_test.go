@@ -23,7 +23,7 @@ func TestWaitersSurviveRestartBehindTwemproxy(t *testing.T) {
 	s := startServers(t, 1, &redistest.Config{AppendOnly: true})[0]
 	e := startTwemproxy(t, s)
 	newMutex := func(name string) *redlatch.Mutex {
-		return newProvider(t, frequentExtensions(), dialRedigo(t, e)).Mutex(name)
+		return newProvider(t, frequentExtensions(), redigoClient.dial(t, e)).Mutex(name)
 	}
 
 	lease := mustLock(t, newMutex("job"))

@@ -46,7 +46,7 @@ func TestLeasesSurviveReloadFromVanishedClusterPrimary(t *testing.T) {
 		// The client starts the reload by itself, so it needs the setting that the adapter documents.
 		"periodic reload": {ClusterStateReloadInterval: time.Millisecond, DialerRetries: 1},
 	} {
-		clientOpts.Addrs, clientOpts.Dialer = cluster.endpoint().addrs, dial
+		clientOpts.Addrs, clientOpts.Dialer = cluster.endpoint().Addrs, dial
 		c := redis.NewClusterClient(clientOpts)
 		t.Cleanup(func() { c.Close() })
 
