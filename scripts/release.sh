@@ -38,7 +38,7 @@ release_order() {
 }
 
 check_preconditions() {
-	local number='(0|[1-9][0-9]*)' dir breaking
+	local number='(0|[1-9][0-9]*)' dir previous
 	[[ $version =~ ^v[01]\.$number\.$number(-[0-9A-Za-z.-]+)?$ ]] ||
 		fail "\"$version\" is not a version like v0.1.0; v2 and later would need new module paths"
 	[ -z "$(git status --porcelain)" ] || fail "there are uncommitted changes"
@@ -49,10 +49,10 @@ check_preconditions() {
 	awk '/^## / { unreleased = /Unreleased/ } unreleased && /^- / { found = 1 } END { exit !found }' CHANGELOG.md ||
 		fail "CHANGELOG.md lists nothing under [Unreleased]"
 
-	# Only v0.N.0 and v1.0.0 may break compatibility.
-	if ! [[ $version =~ ^(v0\.$number|v1\.0)\.0(-|$) ]]; then
-		breaking=$(scripts/api.sh)
-		[ -z "$breaking" ] || fail "$version must be compatible with the previous release, but:"$'\n'"$breaking"
+	# A patch version may not change the stable API.
+	if ! [[ ${version%%-*} = *.0 ]] && previous=$(git describe --tags --abbrev=0 --match 'v[0-9]*' 2>/dev/null); then
+		git --no-pager diff --exit-code --unified=0 "$previous" -- tests/api/testdata/api.txt ||
+			fail "$version must have the same API as $previous; undo the changes above, or release a minor version"
 	fi
 }
 

@@ -12,8 +12,8 @@ const (
 	clusterSlots = 16384
 )
 
-// OpenCluster is like [Open] for a Redis Cluster of three primaries, each with a third of the slots.
-func OpenCluster(ctx context.Context, cfg *Config) (*Group, error) {
+// openCluster is like [Open] for a Redis Cluster of three primaries, each with a third of the slots.
+func openCluster(ctx context.Context, cfg *Config) (*Group, error) {
 	g, err := newGroup(ctx, cfg, request{linked: true})
 	if err != nil {
 		return nil, err

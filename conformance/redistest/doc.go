@@ -15,4 +15,9 @@
 // Servers listen on free loopback ports. On Unix they are removed even if the test binary is killed, so this
 // package sets TESTCONTAINERS_RYUK_DISABLED unless it is set already. The containers of a Cluster or a Sentinel
 // deployment need host networking. With Docker Desktop or a rootless engine, use [Process] for those.
+//
+// # Stability
+//
+// Only what an adapter's author needs is stable: [Start], [Addrs], [Server.Addr], and the Image in [Config]. The rest
+// serves redlatch's own tests, and may change in any version.
 package redistest

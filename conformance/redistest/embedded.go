@@ -17,7 +17,7 @@ type embeddedBackend struct{}
 
 func (embeddedBackend) check(_ context.Context, req request) error {
 	if req.linked {
-		return fmt.Errorf("miniredis has neither Cluster nor Sentinel: %w", ErrUnsupported)
+		return fmt.Errorf("miniredis has neither Cluster nor Sentinel: %w", errUnsupported)
 	}
 	if req.image != "" {
 		return fmt.Errorf("cannot run the image %s", req.image)

@@ -78,13 +78,10 @@ func (g *Group) add(ctx context.Context, n int, template spec) error {
 		}
 	}
 	if err := cmp.Or(errs...); err != nil { // the others are usually the same
-		return fmt.Errorf("redistest: starting servers (%s): %w", g.Kind(), err)
+		return fmt.Errorf("redistest: starting servers (%s): %w", g.config.Kind, err)
 	}
 	return nil
 }
-
-// Kind returns where the servers come from.
-func (g *Group) Kind() Kind { return g.config.Kind }
 
 // Servers returns the servers. The caller must not modify the slice.
 func (g *Group) Servers() []*Server { return g.servers }
@@ -106,7 +103,7 @@ func (g *Group) String() string {
 	if len(g.servers) == 0 {
 		return "no servers"
 	}
-	return fmt.Sprintf("%d x %s (%s)", len(g.servers), g.servers[0].version, g.Kind())
+	return fmt.Sprintf("%d x %s (%s)", len(g.servers), g.servers[0].version, g.config.Kind)
 }
 
 // Close stops the servers and removes their data. Further calls do nothing.

@@ -28,9 +28,9 @@ const (
 
 func defaultKind() Kind { return cmp.Or(Kind(os.Getenv("REDLATCH_SERVERS")), Containers) }
 
-// ErrUnsupported means that the kind of server cannot form a Cluster or a Sentinel deployment.
+// errUnsupported means that the kind of server cannot form a Cluster or a Sentinel deployment.
 // [StartCluster] and [StartSentinel] skip the test in that case.
-var ErrUnsupported = errors.New("not supported by this kind of server")
+var errUnsupported = errors.New("not supported by this kind of server")
 
 // A request describes the servers that a caller needs.
 type request struct {

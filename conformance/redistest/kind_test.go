@@ -36,13 +36,13 @@ func TestUsersGetContainersByDefault(t *testing.T) {
 func TestNoKindTakesThePlaceOfAnother(t *testing.T) {
 	t.Setenv("REDLATCH_IMAGE", "")
 	t.Setenv("REDLATCH_SERVERS", "miniredis")
-	if _, err := OpenCluster(t.Context(), nil); !errors.Is(err, ErrUnsupported) {
-		t.Errorf("OpenCluster on miniredis = %v; want ErrUnsupported", err)
+	if _, err := openCluster(t.Context(), nil); !errors.Is(err, errUnsupported) {
+		t.Errorf("openCluster on miniredis = %v; want errUnsupported", err)
 	}
 
 	for _, kind := range []Kind{"dokcer", Debian, Process, Embedded} {
 		_, err := Open(t.Context(), 1, &Config{Kind: kind, Image: "localhost/redis:1.0"})
-		if err == nil || errors.Is(err, ErrUnsupported) {
+		if err == nil || errors.Is(err, errUnsupported) {
 			t.Errorf("Open of an unknown image with the kind %s = %v; want a failure", kind, err)
 		}
 	}

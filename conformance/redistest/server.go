@@ -65,7 +65,7 @@ func startServer(ctx context.Context, spec spec) (*Server, error) {
 	s := &Server{spec: spec, instance: instance, releasePort: releasePort, version: "miniredis"}
 
 	err = s.waitUntilReady(ctx)
-	if err == nil && s.Real() {
+	if err == nil && s.isReal() {
 		s.version, err = serverVersion(ctx, s.Addr())
 	}
 	if err != nil {
@@ -77,15 +77,12 @@ func startServer(ctx context.Context, spec spec) (*Server, error) {
 // Addr returns the server's host and port, which stay the same when it restarts.
 func (s *Server) Addr() string { return s.instance.addr() }
 
-// Kind returns where the server comes from.
-func (s *Server) Kind() Kind { return s.spec.Kind }
-
 // Version returns the server's name and version, such as "redis 7.0.15" or "valkey 8.1.1".
 func (s *Server) Version() string { return s.version }
 
-// Real reports whether the server is Redis or Valkey, as opposed to miniredis, which lacks ACLs,
+// isReal reports whether the server is Redis or Valkey, as opposed to miniredis, which lacks ACLs,
 // replication and some commands.
-func (s *Server) Real() bool { return s.Kind() != Embedded }
+func (s *Server) isReal() bool { return s.spec.Kind != Embedded }
 
 var errKilled = errors.New("the server has been killed")
 
@@ -139,7 +136,7 @@ func (s *Server) inject(ctx context.Context, name string, fault func() error) er
 		err = fault()
 	}
 	if err != nil {
-		return fmt.Errorf("redistest: %s %s (%s): %w", name, s.Addr(), s.Kind(), err)
+		return fmt.Errorf("redistest: %s %s (%s): %w", name, s.Addr(), s.spec.Kind, err)
 	}
 	return nil
 }
@@ -196,7 +193,7 @@ func (s *Server) close() error {
 
 	s.state = killed
 	if err := s.instance.remove(); err != nil {
-		return fmt.Errorf("redistest: remove %s (%s): %w", s.Addr(), s.Kind(), err)
+		return fmt.Errorf("redistest: remove %s (%s): %w", s.Addr(), s.spec.Kind, err)
 	}
 	return nil
 }

@@ -67,8 +67,8 @@ func TestContainerWorksWithPublishedPort(t *testing.T) {
 	}
 
 	testKillAndRestart(t, Start(t, 1, &Config{Kind: containerKind, AppendOnly: true})[0])
-	if _, err := OpenCluster(t.Context(), &Config{Kind: containerKind}); !errors.Is(err, ErrUnsupported) {
-		t.Errorf("OpenCluster = %v; want ErrUnsupported", err)
+	if _, err := openCluster(t.Context(), &Config{Kind: containerKind}); !errors.Is(err, errUnsupported) {
+		t.Errorf("openCluster = %v; want errUnsupported", err)
 	}
 }
 

@@ -21,7 +21,7 @@ func Start(tb testing.TB, n int, cfg *Config) []*Server {
 // StartCluster is like [Start] for a Redis Cluster of three primaries.
 func StartCluster(tb testing.TB, cfg *Config) []*Server {
 	tb.Helper()
-	g, err := OpenCluster(tb.Context(), cfg)
+	g, err := openCluster(tb.Context(), cfg)
 	checkStarted(tb, err)
 	closeAfterTest(tb, g)
 	return g.servers
@@ -30,7 +30,7 @@ func StartCluster(tb testing.TB, cfg *Config) []*Server {
 // StartSentinel is like [Start] for a primary with two replicas and three sentinels.
 func StartSentinel(tb testing.TB, cfg *Config) *Sentinel {
 	tb.Helper()
-	s, err := OpenSentinel(tb.Context(), cfg)
+	s, err := openSentinel(tb.Context(), cfg)
 	checkStarted(tb, err)
 	closeAfterTest(tb, s.data)
 	closeAfterTest(tb, s.sentinels)
@@ -39,7 +39,7 @@ func StartSentinel(tb testing.TB, cfg *Config) *Sentinel {
 
 func checkStarted(tb testing.TB, err error) {
 	tb.Helper()
-	if errors.Is(err, ErrUnsupported) {
+	if errors.Is(err, errUnsupported) {
 		Skipf(tb, "%v", err)
 	}
 	if err != nil {
@@ -83,7 +83,7 @@ func Do(tb testing.TB, fault func(context.Context) error) {
 func NeedReal(tb testing.TB, servers []*Server) {
 	tb.Helper()
 	for _, s := range servers {
-		if !s.Real() {
+		if !s.isReal() {
 			Skipf(tb, "this test needs a real server, not miniredis")
 		}
 	}

@@ -32,12 +32,10 @@ func TestSentinelFailsOver(t *testing.T) {
 		s := StartSentinel(t, &Config{Kind: kind})
 		old := s.Servers()[0]
 
-		primary, err := s.Failover(t.Context())
+		Do(t, old.Kill)
+		primary, err := s.Await(t.Context(), old)
 		if err != nil {
 			t.Fatal(err)
-		}
-		if err := checkRefused(old.Addr()); err != nil {
-			t.Errorf("the old primary was not killed: %v", err)
 		}
 		wantReply(t, primary, "OK", "SET", "key", "value")
 

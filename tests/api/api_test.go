@@ -19,43 +19,100 @@ import (
 	"github.com/redlatch/redlatch/internal/testkit/want"
 )
 
-const repository = "../.."
+const (
+	repository = "../.."
+	module     = "github.com/redlatch/redlatch"
+)
 
-// notPublic matches the folders whose API may change at any time.
-var notPublic = regexp.MustCompile(`^(tests|examples|core/engine|\..+)$|(^|/)internal$`)
+// These match folders.
+var (
+	notLibrary  = regexp.MustCompile(`^(tests|examples|cmd|\..+)$`)
+	notPublic   = regexp.MustCompile(`^core/engine$|(^|/)internal(/|$)`)
+	otherModule = regexp.MustCompile(`^(adapters|conformance/redistest|contrib|redlatchtest)(/|$)`)
+)
+
+// These match declarations, and follow what the doc comments promise.
+var (
+	engineHook      = regexp.MustCompile(`\bLeaseBackend\b`)
+	stableRedistest = regexp.MustCompile(`^(func (Start|Addrs|\(\*Server\) Addr)\(|type (Config struct, )?Image )`)
+)
 
 func TestExportedAPIIsUnchanged(t *testing.T) {
 	var lines []string
+	for _, dir := range stablePackages(t) {
+		for _, declaration := range exportedIn(t, dir) {
+			if isStable(dir, declaration) {
+				lines = append(lines, path.Join("redlatch", dir)+": "+declaration)
+			}
+		}
+	}
+	want.Golden(t, "testdata/api.txt", lines)
+}
+
+func isStable(dir, declaration string) bool {
+	if dir == "conformance/redistest" {
+		return stableRedistest.MatchString(declaration)
+	}
+	return !engineHook.MatchString(declaration)
+}
+
+// stablePackages returns the folders of the public packages, and of all those that another module imports from the
+// root. That module must still compile for a user who upgrades only the root.
+func stablePackages(t *testing.T) (dirs []string) {
 	err := fs.WalkDir(os.DirFS(repository), ".", func(dir string, entry fs.DirEntry, err error) error {
 		if err != nil || !entry.IsDir() {
 			return err
 		}
-		if notPublic.MatchString(dir) {
+		if notLibrary.MatchString(dir) {
 			return fs.SkipDir
 		}
-		for _, declaration := range exportedIn(t, filepath.Join(repository, dir)) {
-			lines = append(lines, path.Join("redlatch", dir)+": "+declaration)
+
+		if !notPublic.MatchString(dir) {
+			dirs = append(dirs, dir)
+		}
+		if otherModule.MatchString(dir) {
+			dirs = append(dirs, importsFromRoot(t, dir)...)
 		}
 		return nil
 	})
 	want.NoError(t, err)
-	want.Golden(t, "testdata/api.txt", lines)
+
+	slices.Sort(dirs)
+	return slices.Compact(dirs)
 }
 
-// exportedIn returns one line for each exported name of the package in dir, as it is on Linux.
-func exportedIn(t *testing.T, dir string) (lines []string) {
+func importsFromRoot(t *testing.T, dir string) (dirs []string) {
+	for _, importPath := range readPackage(t, dir).Imports {
+		imported, isOurs := strings.CutPrefix(importPath, module+"/")
+		if isOurs && !otherModule.MatchString(imported) {
+			dirs = append(dirs, imported)
+		}
+	}
+	return dirs
+}
+
+// readPackage describes the package in dir as it is on Linux. It may have no files.
+func readPackage(t *testing.T, dir string) *build.Package {
 	linux := build.Default
 	linux.GOOS = "linux"
-	sources, err := linux.ImportDir(dir, 0)
+	pkg, err := linux.ImportDir(filepath.Join(repository, dir), 0)
+	if len(pkg.GoFiles) > 0 {
+		want.NoError(t, err)
+	}
+	return pkg
+}
+
+// exportedIn returns one line for each exported name of the package in dir.
+func exportedIn(t *testing.T, dir string) (lines []string) {
+	sources := readPackage(t, dir)
 	if len(sources.GoFiles) == 0 || sources.IsCommand() {
 		return nil
 	}
-	want.NoError(t, err)
 
 	positions := token.NewFileSet()
 	var files []*ast.File
 	for _, name := range sources.GoFiles {
-		file, err := parser.ParseFile(positions, filepath.Join(dir, name), nil, 0)
+		file, err := parser.ParseFile(positions, filepath.Join(sources.Dir, name), nil, 0)
 		want.NoError(t, err)
 		files = append(files, file)
 	}

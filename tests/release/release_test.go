@@ -99,7 +99,6 @@ func TestMistakenReleasesAreRefused(t *testing.T) {
 
 func TestReleaseCanBeUsedAndKeepsItsAPI(t *testing.T) {
 	clone := newClone(t)
-	clone.commit("core/doomed.go", "package core\n\nfunc Doomed() {}\n")
 	start := clone.run("git", "rev-parse", "HEAD")
 
 	clone.run("scripts/release.sh", "-apply", "v0.1.0")
@@ -111,12 +110,9 @@ func TestReleaseCanBeUsedAndKeepsItsAPI(t *testing.T) {
 	}
 	buildProgramWithRelease(t, clone)
 
-	// Comparing the API of a module means compiling its dependencies, so keep only the small ones.
-	clone.run("git", "rm", "-r", "cmd", "conformance/redistest", "contrib", "redlatchtest",
-		"adapters/goredis", "adapters/rueidis", "adapters/valkeygo")
-	clone.commit("core/doomed.go", "package core\n")
+	clone.commit("tests/api/testdata/api.txt", "")
 	clone.commit("CHANGELOG.md", changelog)
-	clone.wantRefusal("v0.1.1", "Doomed: removed")
+	clone.wantRefusal("v0.1.1", "must have the same API")
 }
 
 // buildProgramWithRelease acts as a user, whose go command finds the project at the clone's tags.
