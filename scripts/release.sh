@@ -73,12 +73,21 @@ tag_head() {
 	git tag --force --annotate --message "$(module_path "$1") $version" "$(tag_of "$1")" >/dev/null
 }
 
+# Dates the changelog, and removes the passages that apply only until the first version is tagged.
+update_documents() {
+	local document
+	awk -v heading="## [${version#v}] - $(date -u +%F)" \
+		'{ print } /^## \[Unreleased\]/ { print "\n" heading }' CHANGELOG.md >"$work/document"
+	cp "$work/document" CHANGELOG.md
+
+	for document in $(git ls-files '*.md'); do
+		sed '/^<!-- begin untagged -->$/,/^<!-- end untagged -->$/d' "$document" >"$work/document"
+		cp "$work/document" "$document"
+	done
+}
+
 commit_release() {
 	local dir dependency
-	awk -v heading="## [${version#v}] - $(date -u +%F)" \
-		'{ print } /^## \[Unreleased\]/ { print "\n" heading }' CHANGELOG.md >"$work/changelog"
-	cp "$work/changelog" CHANGELOG.md
-
 	for dir in $(modules); do
 		for dependency in $(dependencies "$dir"); do
 			go mod edit -require="$(module_path "$dependency")@$version" "$dir/go.mod"
@@ -126,6 +135,7 @@ done
 cd "$work/clone"
 
 fetch_own_modules_from_here
+update_documents
 commit_release
 verify_release
 git checkout --quiet --no-overlay "$start" -- '*go.mod' '*go.sum'

@@ -102,8 +102,12 @@ func TestReleaseCanBeUsedAndKeepsItsAPI(t *testing.T) {
 	start := clone.run("git", "rev-parse", "HEAD")
 
 	clone.run("scripts/release.sh", "-apply", "v0.1.0")
-	if changed := clone.run("git", "diff", "--name-only", start); changed != "CHANGELOG.md" {
-		t.Errorf("the release changed %q on the branch; want only CHANGELOG.md", changed)
+	if changed := clone.run("git", "diff", "--name-only", start, "--", ":!*.md"); changed != "" {
+		t.Errorf("the release changed %q on the branch; want only documents", changed)
+	}
+	const cloneInstructions = `(been|is) tagged|use a clone|go install \.|-replace`
+	if found, _ := clone.try("git", "grep", "-E", cloneInstructions, "v0.1.0", "--", "*.md"); found != "" {
+		t.Errorf("the release tells users to install from a clone:\n%s", found)
 	}
 	if all, tagged := clone.run("git", "tag"), clone.run("git", "tag", "--points-at", "HEAD~1"); all != tagged {
 		t.Errorf("the tags are\n%s\nbut the release commit has only\n%s", all, tagged)
