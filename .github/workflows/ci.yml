@@ -22,7 +22,7 @@ jobs:
           go-version-file: go.work
           cache-dependency-path: '**/go.sum'
       - run: sudo apt-get update && sudo apt-get install --no-install-recommends lua-check spin
-      - run: make lint check demo spec
+      - run: make lint demo spec
 
   test:
     runs-on: ubuntu-24.04
@@ -39,11 +39,19 @@ jobs:
         with:
           go-version-file: go.mod
           cache: false
-      - run: echo "GOROOT_OLDEST=$(go env GOROOT)" >>"$GITHUB_ENV"
+      - name: Record the oldest Go's folder
+        env:
+          GOWORK: 'off' # go.work would make the go command switch to a newer version
+          GOTOOLCHAIN: local
+        run: echo "GOROOT_OLDEST=$(go env GOROOT)" >>"$GITHUB_ENV"
       - uses: actions/setup-go@v5
         with:
           go-version-file: go.work
           cache-dependency-path: '**/go.sum'
 
-      - run: make test-all
+      - run: make test test-rest
+      - name: Check that the oldest Go is the one in go.mod
+        run: |
+          oldest=$(sed -n 's/^go \(1\.[0-9]*\).*/\1/p' go.mod)
+          GOTOOLCHAIN=local "$GOROOT_OLDEST/bin/go" version | grep -F " go$oldest."
       - run: make test-oldest-go
