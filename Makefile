@@ -6,7 +6,7 @@ export GOWORK := off
 # Take this only from the command line. Many environments have an unrelated IMAGE.
 IMAGE :=
 
-.PHONY: help demo check test conformance test-all test-oldest-go lint sim chaos spec mutants bench packages release
+.PHONY: help demo check test conformance test-rest test-oldest-go lint sim chaos spec mutants bench packages release
 
 help:
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "make %-16s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -23,8 +23,8 @@ test: ## Also test the adapters, the command and the integrations (under 4 min; 
 conformance: ## Run the conformance suite on each adapter (1 min); ONLY=redigo picks one, and IMAGE=valkey/valkey:8.1 another server
 	@$(if $(IMAGE),REDLATCH_IMAGE=$(IMAGE)) scripts/conformance.sh $(ONLY)
 
-test-all: ## Run every test, on every server and client version (about 20 min; .ci/run lists what it needs)
-	@scripts/test.sh race adapters-in-depth server-versions command integrations examples system tools
+test-rest: ## Run what "make test" leaves out, such as other server and client versions (about 15 min; .ci/run lists what it needs)
+	@scripts/test.sh race adapters-in-depth server-versions examples system tools
 
 test-oldest-go: ## Test the modules that support the oldest Go; GOROOT_OLDEST is its folder (default: the current Go)
 	@scripts/test.sh oldest-go
