@@ -26,9 +26,6 @@ type Rules struct {
 
 	// Fairness bounds how many later calls may get the lock before a waiter.
 	Fairness *Fairness
-
-	// IgnoreTokens turns off the checks of fencing tokens, for tests in which servers lose their data.
-	IgnoreTokens bool
 }
 
 // Fairness bounds how often a waiter is overtaken.

@@ -113,7 +113,6 @@ func TestTokens(t *testing.T) {
 	expect(t, checker.RuleUnique, "repeated", nil, first, writer(20, 30).token(7))
 	expect(t, violated, "lower", nil, first, writer(20, 30).token(6), writer(30, 40).token(8))
 	expect(t, violated, "lower, after an unread one", nil, first, writer(20, 30), writer(30, 40).token(6))
-	expect(t, ok, "lower, but ignored", &checker.Rules{IgnoreTokens: true}, first, writer(20, 30).token(6))
 
 	stalled := writer(30, 31).token(6)
 	expect(t, ok, "recorded after its deadline", nil, first, stalled.requested(0).validUntil(9))

@@ -1,20 +1,7 @@
 // Package checker verifies a history of lock acquisitions, as the clients saw them. It knows nothing about
 // Redis or redlatch, so it works for any lock whose use can be recorded.
 //
-// Record each call in a [History], and check it at the end:
-//
-//	attempt := history.Begin(checker.Request{Name: "mutex:orders", Client: "worker-1", Kind: checker.Exclusive})
-//	lease, err := mutex.Lock(ctx)
-//	if err != nil {
-//		attempt.GaveUp()
-//		return err
-//	}
-//	attempt.Granted(lease)
-//	... // the work
-//	attempt.Released() // record this first: the next holder may start before Release returns
-//	lease.Release(ctx)
-//
-//	err = history.Check(nil) // without Rules, it verifies only safety
+// Record each call as an [Acquisition], and pass them all to [Check] at the end.
 //
 // A client counts as holding a lock from the return of Lock until it calls Release, the lease's context ends,
 // or the lease's deadline passes, whichever comes first. That is never longer than the client was entitled to

@@ -9,9 +9,9 @@ import (
 )
 
 // withTokens returns the acquisitions whose tokens are to be checked, in the order of their grants.
-func withTokens(acquisitions []Acquisition, rules *Rules) (fenced []Acquisition) {
+func withTokens(acquisitions []Acquisition) (fenced []Acquisition) {
 	for _, a := range acquisitions {
-		if !rules.IgnoreTokens && !a.Granted.IsZero() && a.Token != 0 {
+		if !a.Granted.IsZero() && a.Token != 0 {
 			fenced = append(fenced, a)
 		}
 	}
@@ -26,9 +26,9 @@ func sortByGrant(acquisitions []Acquisition) {
 	})
 }
 
-func checkTokensAreUnique(acquisitions []Acquisition, rules *Rules) (found []*Violation) {
+func checkTokensAreUnique(acquisitions []Acquisition, _ *Rules) (found []*Violation) {
 	byToken := map[int64]Acquisition{}
-	for _, a := range withTokens(acquisitions, rules) {
+	for _, a := range withTokens(acquisitions) {
 		if first, seen := byToken[a.Token]; seen {
 			detail := fmt.Sprintf("token %d was issued twice", a.Token)
 			found = append(found, newViolation(RuleUnique, a.Granted, detail, first, a))
@@ -38,8 +38,8 @@ func checkTokensAreUnique(acquisitions []Acquisition, rules *Rules) (found []*Vi
 	return found
 }
 
-func checkTokenOrder(acquisitions []Acquisition, rules *Rules) (found []*Violation) {
-	fenced := withTokens(acquisitions, rules)
+func checkTokenOrder(acquisitions []Acquisition, _ *Rules) (found []*Violation) {
+	fenced := withTokens(acquisitions)
 	highest := make([]int, len(fenced)) // highest[i] is the index of the highest token in fenced[:i+1]
 
 	for i, a := range fenced {

@@ -9,13 +9,13 @@ import (
 	"time"
 
 	"github.com/redlatch/redlatch"
+	"github.com/redlatch/redlatch/internal/backoff"
 	"github.com/redlatch/redlatch/observe"
 	"github.com/redlatch/redlatch/tests/checker"
 )
 
 // A load is one provider per client, all competing for the same mutex, reader-writer lock and semaphore.
 type load struct {
-	history *checker.History
 	cancel  context.CancelFunc
 	running sync.WaitGroup
 	workers []*worker
@@ -28,14 +28,15 @@ type load struct {
 // A worker acquires and releases one lock in a loop.
 type worker struct {
 	lock    redlatch.Locker
-	request checker.Request
+	request checker.Acquisition   // what all of its acquisitions have in common
+	history []checker.Acquisition // may be read once the worker has stopped
 	grants  atomic.Int64
 }
 
 // startLoad returns once every worker has held its lock. The names of the locks start with prefix.
 func startLoad(t *testing.T, prefix string, clients []client, endpoints ...endpoint) *load {
 	t.Helper()
-	l := &load{history: checker.NewHistory()}
+	l := &load{}
 	countWaits := func(e observe.Event) {
 		if e.Kind == observe.Waiting {
 			l.waits.Add(1)
@@ -56,44 +57,51 @@ func startLoad(t *testing.T, prefix string, clients []client, endpoints ...endpo
 }
 
 func (l *load) addWorkers(t *testing.T, p *redlatch.Provider, clientName, prefix string) {
-	add := func(lock redlatch.Locker, request checker.Request) {
+	add := func(lock redlatch.Locker, request checker.Acquisition) {
 		request.Name, request.Client = lock.Name(), clientName
 		l.workers = append(l.workers, &worker{lock: lock, request: request})
 	}
 
-	add(p.Mutex(prefix+"/mutex"), checker.Request{Kind: checker.Exclusive})
-	add(p.RWMutex(prefix+"/rw"), checker.Request{Kind: checker.Exclusive})
-	add(p.RWMutex(prefix+"/rw").RLocker(), checker.Request{Kind: checker.Shared})
+	add(p.Mutex(prefix+"/mutex"), checker.Acquisition{Kind: checker.Exclusive})
+	add(p.RWMutex(prefix+"/rw"), checker.Acquisition{Kind: checker.Exclusive})
+	add(p.RWMutex(prefix+"/rw").RLocker(), checker.Acquisition{Kind: checker.Shared})
 
 	const limit = 3
 	for permits := 1; permits < limit; permits++ {
 		lock := p.Semaphore(prefix+"/semaphore", limit).LockerN(permits)
-		add(lock, checker.Request{Kind: checker.Permit, Weight: permits, Limit: limit})
+		add(lock, checker.Acquisition{Kind: checker.Permit, Weight: permits, Limit: limit})
 	}
 }
 
-func (l *load) work(ctx context.Context, w *worker) {
-	const holdTime = 10 * time.Millisecond
-	for ctx.Err() == nil {
-		attempt := l.history.Begin(w.request)
-		lease, err := w.lock.Lock(ctx)
-		if err == nil {
-			attempt.Granted(lease)
-			w.grants.Add(1)
-			time.Sleep(holdTime)
-			attempt.Released()
-			err = lease.Release(ctx)
-		} else {
-			attempt.GaveUp()
-		}
+const holdTime = 10 * time.Millisecond
 
-		if err != nil && ctx.Err() == nil {
+func (l *load) work(ctx context.Context, w *worker) {
+	for ctx.Err() == nil {
+		if err := w.holdOnce(ctx); err != nil && ctx.Err() == nil {
 			l.mu.Lock()
 			l.failures = append(l.failures, err)
 			l.mu.Unlock()
 			time.Sleep(holdTime)
 		}
 	}
+}
+
+// holdOnce acquires the lock, holds it for holdTime or until it is lost, and releases it.
+func (w *worker) holdOnce(ctx context.Context) error {
+	a := w.request
+	a.Requested = time.Now()
+	lease, err := w.lock.Lock(ctx)
+	if err != nil {
+		return err
+	}
+	a.Granted, a.Token, a.Slot = time.Now(), lease.Token(), lease.Slot()
+	w.grants.Add(1)
+
+	backoff.Sleep(lease.Context(), holdTime)
+
+	a.Released, a.ValidUntil = time.Now(), lease.ValidUntil()
+	w.history = append(w.history, a)
+	return lease.Release(ctx)
 }
 
 // awaitProgress waits until every worker has acquired its lock several more times.
@@ -114,7 +122,12 @@ func (l *load) stop(t *testing.T) []error {
 	t.Helper()
 	l.cancel()
 	l.running.Wait()
-	if err := l.history.Check(nil); err != nil {
+
+	var history []checker.Acquisition
+	for _, w := range l.workers {
+		history = append(history, w.history...)
+	}
+	if err := checker.Check(history, nil); err != nil {
 		t.Error(err)
 	}
 	if l.waits.Load() == 0 {

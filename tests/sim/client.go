@@ -35,7 +35,7 @@ func newClient(cluster *Cluster, index int) *Client {
 	}
 	for _, node := range cluster.Nodes {
 		l := &Link{client: c, node: node, cluster: cluster, source: cluster.newSource()}
-		l.SetLatency(cluster.config.MinLatency, cluster.config.MaxLatency)
+		l.SetLatency(minLatency, cluster.config.MaxLatency)
 		c.links = append(c.links, l)
 	}
 	return c

@@ -11,13 +11,16 @@ import (
 	"github.com/redlatch/redlatch/tests/interpreter"
 )
 
+// minLatency is the shortest one-way delay of a link.
+const minLatency = 100 * time.Microsecond
+
 // Config describes a cluster.
 type Config struct {
 	Seed           uint64 // determines all delays, faults and clock offsets
 	Nodes, Clients int
 
-	// MinLatency and MaxLatency bound the one-way delay of the links. The defaults are 100 µs and 1 ms.
-	MinLatency, MaxLatency time.Duration
+	// MaxLatency bounds the one-way delay of the links. The default is 1 ms.
+	MaxLatency time.Duration
 
 	// ClockSkew is how far the wall clock of each node and client may be off at the start, in either direction.
 	// By default they all agree.
@@ -46,10 +49,7 @@ type Cluster struct {
 
 // New starts a cluster, which counts what happens in stats.
 func New(config Config, stats *Stats) *Cluster {
-	config.MinLatency = cmp.Or(config.MinLatency, 100*time.Microsecond)
-	if config.MaxLatency < config.MinLatency {
-		config.MaxLatency = config.MinLatency + 900*time.Microsecond
-	}
+	config.MaxLatency = cmp.Or(config.MaxLatency, time.Millisecond)
 
 	c := &Cluster{config: config, stats: stats}
 	c.SetFaults(nil)

@@ -145,7 +145,7 @@ func TestForwardsAndCountsTraffic(t *testing.T) {
 		c.send("hello\n")
 		c.want("+hello")
 	}
-	want := proxy.Stats{Accepted: 1, Open: 1, Requests: 3, Replies: 3, Marked: 3, RequestBytes: 18, ReplyBytes: 21}
+	want := proxy.Stats{Accepted: 1, Open: 1, Requests: 3, Replies: 3, Marked: 3}
 	if got := p.Stats(); got != want {
 		t.Errorf("got %+v, want %+v", got, want)
 	}
