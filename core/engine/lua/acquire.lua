@@ -125,7 +125,7 @@ end
 if guard then redis.call('HSET', stateKey, 'guard', guard) end
 if needsState then redis.call('HSET', stateKey, 'fixedTTL', '1') end
 
-local slot = onGrant and onGrant(mode, token)
+local slot = onGrant and onGrant(mode, ttl)
 
 local isFirstToken = token > 0 and not lastToken
 if isFirstToken then -- the key has no TTL to compare with

@@ -43,7 +43,7 @@ local VERSION_OF = 'version:'
 -- microseconds than this.
 local MAX_PROPOSAL_SKEW = 1000000
 
--- A kind may set this to a function(mode, token) that runs when id has been granted the lock. Its
+-- A kind may set this to a function(mode, ttl) that runs when id has been granted the lock. Its
 -- result, if any, is the holder's slot.
 local onGrant
 
