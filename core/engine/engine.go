@@ -43,9 +43,10 @@ type Engine struct {
 	draining   atomic.Bool // Shutdown or Close has been called, so no new lease may start; set with mu held
 	closed     bool        // Close has been called
 	queues     map[queueKey]*localQueue
-	held       list.List   // of *heldLock; the one that was acquired or checked longest ago is first
-	checkTimer *time.Timer // pending while any lock is held
-	lastCheck  Instant     // when checkTimer was started
+	groups     map[groupKey]*callerGroup // of all the queues
+	held       list.List                 // of *heldLock; the one that was acquired or checked longest ago is first
+	checkTimer *time.Timer               // pending while any lock is held
+	lastCheck  Instant                   // when checkTimer was started
 
 	mayCheckAll atomic.Bool // checks are enabled, and no loss has been found in this interval
 }
@@ -53,7 +54,7 @@ type Engine struct {
 // New returns an engine for one Redis deployment, or for several independent ones. It does not
 // contact them. opts may be nil. Errors are as for redlatch.New.
 func New(opts *core.Options, nodes ...core.Scripter) (*Engine, error) {
-	e := &Engine{id: random.Hex(), queues: map[queueKey]*localQueue{}}
+	e := &Engine{id: random.Hex(), queues: map[queueKey]*localQueue{}, groups: map[groupKey]*callerGroup{}}
 	if err := e.configure(opts, nodes); err != nil {
 		return nil, fmt.Errorf("redlatch: %w", err)
 	}
