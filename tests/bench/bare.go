@@ -6,7 +6,6 @@ import (
 	"strconv"
 	"time"
 
-	redigo "github.com/gomodule/redigo/redis"
 	goredis "github.com/redis/go-redis/v9"
 	"github.com/redis/rueidis"
 )
@@ -37,23 +36,6 @@ func connectBareGoRedis(addrs []string, _ time.Duration) (lockFunc, error) {
 	}, nil
 }
 
-func connectBareRedigo(addrs []string, _ time.Duration) (lockFunc, error) {
-	pool, script := newRedigo(addrs[0]), redigo.NewScript(1, compareAndDelete)
-	return func(_ context.Context, name string) (lease, error) {
-		id := newOwnerID()
-		release := func(context.Context) error {
-			conn := pool.Get()
-			defer conn.Close()
-			_, err := script.Do(conn, name, id)
-			return err
-		}
-		conn := pool.Get()
-		defer conn.Close()
-		_, err := redigo.String(conn.Do("SET", name, id, "NX", "PX", bareTTLMillis))
-		return bareLease(release), err
-	}, nil
-}
-
 func connectBareRueidis(addrs []string, _ time.Duration) (lockFunc, error) {
 	client, err := rueidis.NewClient(rueidisOptions(addrs[0]))
 	script := rueidis.NewLuaScript(compareAndDelete)
@@ -65,4 +47,26 @@ func connectBareRueidis(addrs []string, _ time.Duration) (lockFunc, error) {
 		set := client.B().Set().Key(name).Value(id).Nx().PxMilliseconds(bareTTLMillis).Build()
 		return bareLease(release), client.Do(ctx, set).Error()
 	}, err
+}
+
+// takePermit is the simplest semaphore: a sorted set of the holders, scored by the time at which they expire.
+const takePermit = `
+local id, limit, ttl = ARGV[1], tonumber(ARGV[2]), tonumber(ARGV[3])
+local time = redis.call('TIME')
+local now = time[1] * 1000 + math.floor(time[2] / 1000)
+
+redis.call('ZREMRANGEBYSCORE', KEYS[1], '-inf', now)
+if redis.call('ZCARD', KEYS[1]) >= limit then return redis.error_reply('no permit is free') end
+redis.call('ZADD', KEYS[1], now + ttl, id)
+return redis.call('PEXPIRE', KEYS[1], ttl)`
+
+// connectBareSemaphore gives each caller a connection, so that the default pool does not limit the baseline.
+func connectBareSemaphore(addrs []string, _ time.Duration) (lockFunc, error) {
+	client := goredis.NewClient(&goredis.Options{Addr: addrs[0], PoolSize: manyCallers})
+	script := goredis.NewScript(takePermit)
+	return func(ctx context.Context, name string) (lease, error) {
+		id := newOwnerID()
+		release := func(ctx context.Context) error { return client.ZRem(ctx, name, id).Err() }
+		return bareLease(release), script.Run(ctx, client, []string{name}, id, semaphoreLimit, bareTTLMillis).Err()
+	}, nil
 }

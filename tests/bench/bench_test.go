@@ -46,8 +46,8 @@ func TestEveryContenderCompletesPairs(t *testing.T) {
 
 func TestGapsAreMeasuredForEveryLibraryThatWaits(t *testing.T) {
 	b := startBench(t)
-	b.turn = 600 * time.Millisecond
-	r := b.measureGaps(t.Context(), 2)
+	b.turn = 300 * time.Millisecond
+	r := b.measureHandOvers(t.Context(), 1, onLoopback(2))
 	for _, c := range waitingContenders {
 		if gap, _ := r.median(c.name, medianGap); gap <= 0 {
 			t.Errorf("%s has a median gap of %v µs", c.name, gap)

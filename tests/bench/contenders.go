@@ -38,41 +38,46 @@ type lease interface {
 	Token() int64
 }
 
-// These names are used outside the list of contenders.
+// These names are used outside the lists of contenders.
 const (
 	bareGoRedis      = "bare go-redis"
+	bareGoRedisAgain = "bare go-redis, again" // shows the noise
 	redlatchGoRedis  = "redlatch on go-redis"
-	fencingGoRedis   = "redlatch on go-redis, token read"
 	redsyncGoRedis   = "redsync on go-redis"
 	redsyncRedigo    = "redsync on redigo"
 	redislockGoRedis = "redislock on go-redis"
 	rueidislockName  = "rueidislock"
+	bareSemaphore    = "bare semaphore"
 )
 
-var allContenders = []contender{
+var mutexContenders = []contender{
 	{bareGoRedis, connectBareGoRedis},
-	{"bare go-redis, again", connectBareGoRedis}, // shows the noise
-	{"bare redigo", connectBareRedigo},
+	{bareGoRedisAgain, connectBareGoRedis},
 	{"bare rueidis", connectBareRueidis},
-	{redlatchGoRedis, connectRedlatch(clients.GoRedis, false)},
-	{"redlatch on redigo", connectRedlatch(clients.Redigo, false)},
-	{"redlatch on rueidis", connectRedlatch(clients.Rueidis, false)},
-	{fencingGoRedis, connectRedlatch(clients.GoRedis, true)},
+	{redlatchGoRedis, connectRedlatch(clients.GoRedis, lockMutex)},
+	{"redlatch on redigo", connectRedlatch(clients.Redigo, lockMutex)},
+	{"redlatch on rueidis", connectRedlatch(clients.Rueidis, lockMutex)},
+	{"redlatch on go-redis, token read", connectRedlatch(clients.GoRedis, lockMutexAndReadToken)},
 	{redsyncGoRedis, connectRedsync(goRedisPool)},
 	{redsyncRedigo, connectRedsync(redigoPool)},
 	{redislockGoRedis, connectRedislock},
 	{rueidislockName, connectRueidislock},
 }
 
+// sharedContenders are the locks that have room for all callers at once.
+var sharedContenders = []contender{
+	{bareSemaphore, connectBareSemaphore},
+	{"redlatch permit", connectRedlatch(clients.GoRedis, acquirePermit)},
+	{"redlatch read lock", connectRedlatch(clients.GoRedis, lockForReading)},
+}
+
+var allContenders = slices.Concat(mutexContenders, sharedContenders)
+
 func (c contender) isRedlatch() bool { return strings.HasPrefix(c.name, "redlatch") }
 func (c contender) isPeer() bool     { return !c.isRedlatch() && !strings.HasPrefix(c.name, "bare") }
 
-func contendersWhere(keep func(contender) bool) []contender {
-	return slices.DeleteFunc(slices.Clone(allContenders), func(c contender) bool { return !keep(c) })
-}
-
 func contendersNamed(names ...string) []contender {
-	return contendersWhere(func(c contender) bool { return slices.Contains(names, c.name) })
+	return slices.DeleteFunc(slices.Clone(allContenders), func(c contender) bool { return !slices.Contains(names, c.name) })
 }
 
 func newGoRedis(addr string) *goredis.Client { return goredis.NewClient(&goredis.Options{Addr: addr}) }
@@ -88,9 +93,31 @@ func rueidisOptions(addr string) rueidis.ClientOption {
 	return rueidis.ClientOption{InitAddress: []string{addr}}
 }
 
-// connectRedlatch returns a connect function. Reading the token makes a release more expensive,
-// because the nodes then have to remember it.
-func connectRedlatch(client string, readToken bool) func([]string, time.Duration) (lockFunc, error) {
+// An acquireFunc takes one of redlatch's kinds of lock.
+type acquireFunc func(ctx context.Context, p *redlatch.Provider, name string) (lease, error)
+
+func lockMutex(ctx context.Context, p *redlatch.Provider, name string) (lease, error) {
+	return p.Mutex(name).Lock(ctx)
+}
+
+// Reading the token makes a release more expensive, because the nodes then have to remember it.
+func lockMutexAndReadToken(ctx context.Context, p *redlatch.Provider, name string) (lease, error) {
+	held, err := p.Mutex(name).Lock(ctx)
+	if err == nil {
+		held.Token()
+	}
+	return held, err
+}
+
+func lockForReading(ctx context.Context, p *redlatch.Provider, name string) (lease, error) {
+	return p.RWMutex(name).RLock(ctx)
+}
+
+func acquirePermit(ctx context.Context, p *redlatch.Provider, name string) (lease, error) {
+	return p.Semaphore(name, semaphoreLimit).Acquire(ctx)
+}
+
+func connectRedlatch(client string, acquire acquireFunc) func([]string, time.Duration) (lockFunc, error) {
 	return func(addrs []string, ttl time.Duration) (lockFunc, error) {
 		var nodes []redlatch.Scripter
 		for _, addr := range addrs {
@@ -102,11 +129,7 @@ func connectRedlatch(client string, readToken bool) func([]string, time.Duration
 		}
 		provider, err := redlatch.New(&redlatch.Options{Expiry: ttl}, nodes...)
 		return func(ctx context.Context, name string) (lease, error) {
-			held, err := provider.Mutex(name).Lock(ctx)
-			if err == nil && readToken {
-				held.Token()
-			}
-			return held, err
+			return acquire(ctx, provider, name)
 		}, err
 	}
 }

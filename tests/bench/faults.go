@@ -48,6 +48,9 @@ func (b *bench) faults(ctx context.Context) string {
 	}
 	usual, short := b.measureFaults(ctx, usualSubjects), b.measureFaults(ctx, shortSubjects)
 	for group, results := range usual {
+		if group.fault == killed {
+			results = short[group] // a takeover takes about one TTL, so only equal ones can be compared
+		}
 		b.keepOutcomes(group, results)
 	}
 
@@ -62,7 +65,7 @@ func (b *bench) faults(ctx context.Context) string {
 
 	return b.faultTable("Two holders, usual TTL", usualSubjects, usual, outcomes.overlapCell) + "\n" +
 		b.faultTable("Two holders, same TTL", shortSubjects, short, outcomes.overlapCell) + "\n" +
-		b.faultTable("Takeover, usual TTL", usualSubjects, usual, outcomes.takeoverCell) + "\n" +
+		b.faultTable("Takeover, same TTL", shortSubjects, short, outcomes.takeoverCell) + "\n" +
 		fmt.Sprintf("Fencing tokens would have rejected %d of redlatch's %d stale writes.\n", fenced, stale)
 }
 

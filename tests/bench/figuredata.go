@@ -30,7 +30,7 @@ func (d figureData) keep(experiment, library string, m metric, value float64) {
 func (b *bench) keepMedians(experiment string, r results) {
 	for _, library := range libraries {
 		if len(r[library]) == 0 {
-			continue // every turn failed
+			continue // it was not measured, or every turn failed
 		}
 		for m := range r[library][0] {
 			value, _ := r.median(library, m)

@@ -5,7 +5,6 @@ import (
 	"context"
 	"crypto/rand"
 	"errors"
-	"fmt"
 	"slices"
 	"sync"
 	"time"
@@ -13,7 +12,12 @@ import (
 	"github.com/redlatch/redlatch/internal/testkit/proxy"
 )
 
-// This file measures locks that no other caller wants. A pair is an acquisition and its release.
+// This file measures locks for which no caller has to wait. A pair is an acquisition and its release.
+
+const (
+	manyCallers    = 64
+	semaphoreLimit = 100
+)
 
 // networkDelay is added to each round trip, to stand for a server in another zone. With it, the
 // results hardly vary, so one round is enough.
@@ -24,14 +28,16 @@ const networkDelay = 2 * time.Millisecond
 const extraRounds = 4
 
 func (b *bench) latency(ctx context.Context) string {
+	contenders := contendersNamed(
+		bareGoRedis, bareGoRedisAgain, redlatchGoRedis, redsyncGoRedis, redislockGoRedis, rueidislockName)
 	one := load{addrs: b.oneNode(), processes: 1, callers: 1}
-	loopback := b.measureFree(ctx, allContenders, b.rounds, one)
-	delayed := b.measureFree(ctx, allContenders, 1, one.delayed(networkDelay))
-	many := b.measureFree(ctx, allContenders, b.rounds, load{addrs: b.oneNode(), processes: 16, callers: 1})
+	loopback := b.measureFree(ctx, contenders, b.rounds, one)
+	delayed := b.measureFree(ctx, contenders, 1, one.delayed(networkDelay))
+	many := b.measureFree(ctx, contenders, b.rounds, load{addrs: b.oneNode(), processes: 16, callers: 1})
 	b.keepMedians("one caller", loopback)
 	b.keepMedians("one caller, 2 ms", delayed)
 
-	return comparisonTable(allContenders, bareGoRedis,
+	return comparisonTable(contenders, bareGoRedis,
 		column{"Loopback, p50 µs", loopback, medianLatency},
 		column{"Loopback, p99 µs", loopback, tailLatency},
 		column{"2 ms, p50 µs", delayed, medianLatency},
@@ -40,12 +46,20 @@ func (b *bench) latency(ctx context.Context) string {
 }
 
 func (b *bench) throughput(ctx context.Context) string {
-	many := load{addrs: b.oneNode(), processes: 1, callers: 64}
-	loopback := b.measureFree(ctx, allContenders, b.rounds+extraRounds, many)
-	delayed := b.measureFree(ctx, allContenders, 1, many.delayed(networkDelay))
+	return b.compareManyCallers(ctx, mutexContenders, rueidislockName, "")
+}
+
+func (b *bench) sharedLocks(ctx context.Context) string {
+	return b.compareManyCallers(ctx, sharedContenders, bareSemaphore, "shared")
+}
+
+func (b *bench) compareManyCallers(ctx context.Context, contenders []contender, baseline, sharedName string) string {
+	many := load{addrs: b.oneNode(), processes: 1, callers: manyCallers, sharedName: sharedName}
+	loopback := b.measureFree(ctx, contenders, b.rounds+extraRounds, many)
+	delayed := b.measureFree(ctx, contenders, 1, many.delayed(networkDelay))
 	b.keepMedians("64 callers", loopback)
 
-	return comparisonTable(allContenders, rueidislockName,
+	return comparisonTable(contenders, baseline,
 		column{"Loopback, pairs/s", loopback, pairsPerSecond},
 		column{"Client CPU, µs per pair", loopback, clientTime},
 		column{"Server CPU, µs per pair", loopback, serverTime},
@@ -53,10 +67,10 @@ func (b *bench) throughput(ctx context.Context) string {
 }
 
 func (b *bench) fiveNodes(ctx context.Context) string {
-	contenders := contendersNamed(redlatchGoRedis, fencingGoRedis, redsyncGoRedis, redsyncRedigo)
+	contenders := contendersNamed(redlatchGoRedis, redsyncGoRedis, redsyncRedigo)
 	nodes := b.servers.Addrs()
 	one := b.measureFree(ctx, contenders, b.rounds, load{addrs: nodes, processes: 1, callers: 1})
-	many := b.measureFree(ctx, contenders, b.rounds+extraRounds, load{addrs: nodes, processes: 1, callers: 64})
+	many := b.measureFree(ctx, contenders, b.rounds+extraRounds, load{addrs: nodes, processes: 1, callers: manyCallers})
 
 	return comparisonTable(contenders, redsyncGoRedis,
 		column{"One caller, p50 µs", one, medianLatency},
@@ -72,15 +86,16 @@ func (b *bench) persistence(ctx context.Context) string {
 	}
 	return comparisonTable(contenders, "",
 		column{"One caller, p50 µs", measure(1), medianLatency},
-		column{"64 callers, pairs/s", measure(64), pairsPerSecond})
+		column{"64 callers, pairs/s", measure(manyCallers), pairsPerSecond})
 }
 
-// A load is a number of callers that each lock their own name in a loop.
+// A load is a number of callers that lock and release in a loop.
 type load struct {
-	addrs     []string
-	processes int
-	callers   int           // in each process
-	delay     time.Duration // added to each round trip; only for one node
+	addrs      []string
+	processes  int
+	callers    int           // in each process
+	delay      time.Duration // added to each round trip; only for one node
+	sharedName string        // if empty, each caller has a lock of its own
 }
 
 func (l load) delayed(delay time.Duration) load {
@@ -88,20 +103,25 @@ func (l load) delayed(delay time.Duration) load {
 	return l
 }
 
+// runLoad runs j in each of the load's processes, and returns their reports.
+func runLoad[Report any](ctx context.Context, l load, j job) ([]Report, error) {
+	j.Addrs, j.Callers, j.Name = l.addrs, l.callers, l.sharedName
+	if l.delay > 0 {
+		p, err := proxy.Start(l.addrs[0])
+		if err != nil {
+			return nil, err
+		}
+		defer p.Close()
+		p.Delay(l.delay)
+		j.Addrs = []string{p.Addr()}
+	}
+	return runWorkers[Report](ctx, slices.Repeat([]job{j}, l.processes)...)
+}
+
 func (b *bench) measureFree(ctx context.Context, contenders []contender, rounds int, l load) results {
 	return b.inTurns(ctx, contenders, rounds, func(ctx context.Context, c contender) (sample, error) {
-		j := job{Task: "free", Contender: c.name, Addrs: l.addrs, Callers: l.callers, Duration: b.turn}
-		if l.delay > 0 {
-			p, err := proxy.Start(l.addrs[0])
-			if err != nil {
-				return nil, err
-			}
-			defer p.Close()
-			p.Delay(l.delay)
-			j.Addrs = []string{p.Addr()}
-		}
-
-		samples, err := runWorkers[sample](ctx, slices.Repeat([]job{j}, l.processes)...)
+		j := job{Task: "free", Contender: c.name, Duration: b.turn}
+		samples, err := runLoad[sample](ctx, l, j)
 		if err != nil {
 			return nil, err
 		}
@@ -116,11 +136,11 @@ func (b *bench) measureFree(ctx context.Context, contenders []contender, rounds 
 // warmUpPairs is enough for each caller to open connections and load scripts.
 const warmUpPairs = 3
 
-// lockFreeNames is the task in which each caller locks and releases its own name for j.Duration.
+// lockFreeNames is the task in which each caller locks and releases j.Name, or else its own name, for j.Duration.
 func lockFreeNames(ctx context.Context, j job, lock lockFunc) error {
 	callers := make([]freeCaller, j.Callers)
 	err := concurrently(j.Callers, func(i int) error {
-		callers[i] = freeCaller{lock: lock, name: fmt.Sprintf("%s:%d", rand.Text()[:8], i)}
+		callers[i] = freeCaller{lock: lock, name: cmp.Or(j.Name, rand.Text()[:10])}
 		return callers[i].run(ctx, warmUpPairs, 0)
 	})
 	if err := errors.Join(err, waitForStart()); err != nil {

@@ -11,36 +11,45 @@ import (
 
 // This file measures one lock that many callers want.
 
-// Each process holds the lock for longer than it pauses, so another is always waiting at a release.
-const (
-	holdTime  = 5 * time.Millisecond
-	pauseTime = 3 * time.Millisecond
-)
-
-// waitingContenders are the libraries that can wait for a lock. The Redis client makes little difference here.
-var waitingContenders = contendersNamed(
-	redlatchGoRedis, fencingGoRedis, redsyncGoRedis, redislockGoRedis, rueidislockName)
-
-func (b *bench) handOver(ctx context.Context) string {
-	two, eight, fifty := b.measureGaps(ctx, 2), b.measureGaps(ctx, 8), b.measureGaps(ctx, 50)
-	b.keepMedians("8 processes, one lock", eight)
-
-	return comparisonTable(waitingContenders, "",
-		column{"2 processes, p50 µs", two, medianGap},
-		column{"8 processes, p50 µs", eight, medianGap},
-		column{"50 processes, p50 µs", fifty, medianGap},
-		column{"8 processes, fewest grants to one", eight, fewestGrants},
-		column{"1,000 goroutines, hand-overs/s", b.measureLocalHandOvers(ctx), handOversPerSecond})
+// A contention is a number of callers that each hold one lock, pause, and wait for it again.
+type contention struct {
+	processes, callers int
+	hold, pause        time.Duration
+	delay              time.Duration // added to each round trip
 }
 
-func (b *bench) measureGaps(ctx context.Context, processes int) results {
-	warmUp := b.turn / 2
-	return b.inTurns(ctx, waitingContenders, b.rounds, func(ctx context.Context, c contender) (sample, error) {
-		j := job{
-			Task: "contend", Contender: c.name, Addrs: b.oneNode(), Name: rand.Text(),
-			Callers: 1, Duration: warmUp + b.turn, Hold: holdTime, Pause: pauseTime,
+// onLoopback returns processes that hold the lock for longer than they pause, so another is waiting at each release.
+func onLoopback(processes int) contention {
+	return contention{processes: processes, callers: 1, hold: 5 * time.Millisecond, pause: 3 * time.Millisecond}
+}
+
+// waitingContenders are the libraries that can wait for a lock. The Redis client makes little difference here.
+var waitingContenders = contendersNamed(libraries...)
+
+func (b *bench) handOver(ctx context.Context) string {
+	remote := contention{processes: 8, callers: 1, hold: time.Millisecond, delay: networkDelay}
+	delayed := b.measureHandOvers(ctx, b.rounds, remote)
+	two, fifty := b.measureHandOvers(ctx, b.rounds, onLoopback(2)), b.measureHandOvers(ctx, b.rounds, onLoopback(50))
+	local := b.measureHandOvers(ctx, 1, contention{processes: 1, callers: 1000})
+	b.keepMedians("8 processes, 2 ms", delayed)
+
+	return comparisonTable(waitingContenders, "",
+		column{"8 processes, 2 ms: hand-overs/s", delayed, handOversPerSecond},
+		column{"The same: fewest grants to one", delayed, fewestGrants},
+		column{"2 processes: p50 gap, µs", two, medianGap},
+		column{"50 processes: p50 gap, µs", fifty, medianGap},
+		column{"1,000 goroutines: hand-overs/s", local, handOversPerSecond})
+}
+
+func (b *bench) measureHandOvers(ctx context.Context, rounds int, shape contention) results {
+	duration := 3 * b.turn // long enough for a waiter that polls to try many times
+	return b.inTurns(ctx, waitingContenders, rounds, func(ctx context.Context, c contender) (sample, error) {
+		l := load{
+			addrs: b.oneNode(), processes: shape.processes, callers: shape.callers,
+			delay: shape.delay, sharedName: rand.Text(),
 		}
-		holdsByProcess, err := runWorkers[[]hold](ctx, slices.Repeat([]job{j}, processes)...)
+		j := job{Task: "contend", Contender: c.name, Duration: duration, Hold: shape.hold, Pause: shape.pause}
+		holdsByProcess, err := runLoad[[]hold](ctx, l, j)
 		if err != nil {
 			return nil, err
 		}
@@ -51,29 +60,17 @@ func (b *bench) measureGaps(ctx context.Context, processes int) results {
 
 		var gaps []time.Duration
 		for i := 1; i < len(holds); i++ {
-			if holds[i].Start > holds[0].Start+warmUp {
-				gaps = append(gaps, holds[i].Start-holds[i-1].End)
-			}
+			gaps = append(gaps, holds[i].Start-holds[i-1].End)
 		}
 		if len(gaps) == 0 {
-			return nil, errors.New("the lock was never handed over after the warm-up")
+			return nil, errors.New("the lock was never handed over")
 		}
 		fewest := slices.MinFunc(holdsByProcess, func(a, b []hold) int { return len(a) - len(b) })
-		return sample{medianGap: microseconds(quantile(gaps, 0.5)), fewestGrants: float64(len(fewest))}, nil
-	})
-}
-
-func (b *bench) measureLocalHandOvers(ctx context.Context) results {
-	return b.inTurns(ctx, waitingContenders, 1, func(ctx context.Context, c contender) (sample, error) {
-		holdsByProcess, err := runWorkers[[]hold](ctx, job{
-			Task: "contend", Contender: c.name, Addrs: b.oneNode(), Name: rand.Text(),
-			Callers: 1000, Duration: b.turn,
-		})
-		if err != nil {
-			return nil, err
-		}
-		holds, err := mergeHolds(holdsByProcess)
-		return sample{handOversPerSecond: float64(len(holds)) / b.turn.Seconds()}, err
+		return sample{
+			handOversPerSecond: float64(len(gaps)) / duration.Seconds(),
+			medianGap:          microseconds(quantile(gaps, 0.5)),
+			fewestGrants:       float64(len(fewest)),
+		}, nil
 	})
 }
 

@@ -19,9 +19,7 @@ const heldLeaseCount = 10_000
 
 func (b *bench) heldLeases(ctx context.Context) string {
 	// Only these libraries extend locks by themselves.
-	contenders := contendersWhere(func(c contender) bool {
-		return c.isRedlatch() && c.name != fencingGoRedis || c.name == rueidislockName
-	})
+	contenders := contendersNamed(redlatchGoRedis, rueidislockName)
 	held := b.inTurns(ctx, contenders, 1, func(ctx context.Context, c contender) (sample, error) {
 		samples, err := runWorkers[sample](ctx, job{Task: "hold", Contender: c.name, Addrs: b.oneNode()})
 		if err != nil {

@@ -1,5 +1,5 @@
 // Bench compares redlatch with other lock libraries and with the bare Redis clients. It needs Unix and
-// redis-server, and takes about nine minutes. docs/benchmarks.md describes the method.
+// redis-server, and takes about ten minutes. docs/benchmarks.md describes the method.
 //
 //	go run . -only latency,throughput   # print two sections
 //	go run . -write                     # regenerate the document's tables and the figure's data
@@ -31,6 +31,7 @@ type section struct {
 var sections = []section{
 	{"latency", (*bench).latency},
 	{"throughput", (*bench).throughput},
+	{"shared", (*bench).sharedLocks},
 	{"nodes", (*bench).fiveNodes},
 	{"persistence", (*bench).persistence},
 	{"handover", (*bench).handOver},

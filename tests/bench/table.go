@@ -44,7 +44,7 @@ type column struct {
 
 // comparisonTable returns a Markdown table with a row for each contender. Unless baseline is empty,
 // each figure is followed by its ratio to that contender's. The last row compares redlatch with the
-// best other library.
+// best other library, if there is one.
 func comparisonTable(contenders []contender, baseline string, columns ...column) string {
 	header := []string{""}
 	verdicts := []string{"**" + redlatchGoRedis + " ÷ best other library**"}
@@ -61,7 +61,10 @@ func comparisonTable(contenders []contender, baseline string, columns ...column)
 		}
 		rows = append(rows, row)
 	}
-	return markdownTable(header, append(rows, verdicts))
+	if slices.ContainsFunc(contenders, contender.isPeer) {
+		rows = append(rows, verdicts)
+	}
+	return markdownTable(header, rows)
 }
 
 func (col column) cell(name, baseline string) string {

@@ -17,7 +17,7 @@ type job struct {
 	Contender string
 	Addrs     []string
 	TTL       time.Duration // zero selects the library's default
-	Name      string        // of the lock, or the prefix of many
+	Name      string        // of the lock
 
 	Callers     int
 	Duration    time.Duration

@@ -56,17 +56,19 @@ type group struct {
 	panels        []panel
 }
 
+const contended = "8 processes, 2 ms"
+
 var groups = []group{
-	{"Cost", "One server. Shorter is better, except for throughput. Each panel has its own scale.", []panel{
+	{"Cost", "Mutexes on one server. Shorter is better unless noted. Each panel has its own scale.", []panel{
 		{"One caller, loopback", "time to lock and release", "one caller", "p50 µs", "%.0f µs", 1},
-		{"One caller, Redis 2 ms away", "time to lock and release", "one caller, 2 ms", "p50 µs", "%.1f ms", 1000},
-		{"8 processes, one lock", "gap between holders", "8 processes, one lock", "p50 gap µs", "%.1f ms", 1000},
-		{"64 callers: throughput", "locks per second (longer is better)", "64 callers", "pairs/s", "%.0fk", 1000},
-		{"64 callers: client", "CPU time per lock", "64 callers", "client µs per pair", "%.1f µs", 1},
+		{"64 callers, loopback", "locks per second (longer is better)", "64 callers", "pairs/s", "%.0fk", 1000},
 		{"64 callers: server", "CPU time per lock", "64 callers", "server µs per pair", "%.1f µs", 1},
+		{"One caller, Redis 2 ms away", "time to lock and release", "one caller, 2 ms", "p50 µs", "%.1f ms", 1000},
+		{"8 processes, one lock, 2 ms away", "hand-overs per second (longer is better)", contended, "hand-overs/s", "%.0f", 1},
+		{"The same: fairness", "fewest grants to one (longer is better)", contended, "fewest grants", "%.0f", 1},
 	}},
 	{"Faults", "Shorter is better. Usual TTLs: redlatch and redislock 30 s, redsync 8 s, rueidislock 5 s.", []panel{
-		{"Holder killed", "time until the next holder", "Holder killed", "takeover s", "%.1f s", 1},
+		{"Holder killed, all TTLs 2 s", "time until the next holder", "Holder killed", "takeover s", "%.1f s", 1},
 		{"Holder partitioned", "time with two holders", "Holder partitioned", "two holders s", "%.2f s", 1},
 		{"Holder paused", "stale writes that fencing cannot reject", "Holder paused", "unfenced writes", "%.1f", 1},
 		{"Key deleted", "time with two holders", "Key deleted", "two holders s", "%.2f s", 1},
