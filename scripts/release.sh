@@ -49,10 +49,13 @@ check_preconditions() {
 	awk '/^## / { unreleased = /Unreleased/ } unreleased && /^- / { found = 1 } END { exit !found }' CHANGELOG.md ||
 		fail "CHANGELOG.md lists nothing under [Unreleased]"
 
-	# A patch version may not change the stable API.
-	if ! [[ ${version%%-*} = *.0 ]] && previous=$(git describe --tags --abbrev=0 --match 'v[0-9]*' 2>/dev/null); then
+	go test -C tests -count=1 ./api || fail "the code does not have the API that tests/api lists"
+
+	# Only v0.N.0 and v1.0.0 may change that API. Later minor versions will need a rule that allows additions.
+	previous=$(git describe --tags --abbrev=0 --match 'v[0-9]*' 2>/dev/null) || return 0
+	if ! [[ $version =~ ^(v0\.$number|v1\.0)\.0(-|$) ]]; then
 		git --no-pager diff --exit-code --unified=0 "$previous" -- tests/api/testdata/api.txt ||
-			fail "$version must have the same API as $previous; undo the changes above, or release a minor version"
+			fail "$version must have the same API as $previous, but has the changes above"
 	fi
 }
 

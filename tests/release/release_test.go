@@ -73,11 +73,6 @@ func newClone(t *testing.T) folder {
 	clone.run("git", "config", "user.email", "test@example.com")
 	clone.run("git", "checkout", "-B", "main")
 	clone.commit("CHANGELOG.md", changelog)
-
-	// Share the installed tools, which the clone would otherwise build again.
-	tools := filepath.Join(repository, ".tools")
-	clone.run("mkdir", "-p", tools)
-	clone.run("ln", "-s", tools, ".tools")
 	return clone
 }
 
@@ -114,8 +109,12 @@ func TestReleaseCanBeUsedAndKeepsItsAPI(t *testing.T) {
 	}
 	buildProgramWithRelease(t, clone)
 
-	clone.commit("tests/api/testdata/api.txt", "")
+	clone.commit("core/added.go", "package core\n\nfunc Added() {}\n")
 	clone.commit("CHANGELOG.md", changelog)
+	clone.wantRefusal("v0.1.1", "the API that tests/api lists")
+
+	clone.run("env", "UPDATE_GOLDEN=1", "go", "test", "-C", "tests", "./api")
+	clone.run("git", "commit", "--all", "--message", "List the new API")
 	clone.wantRefusal("v0.1.1", "must have the same API")
 }
 
