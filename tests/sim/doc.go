@@ -22,7 +22,7 @@
 //
 // To run more seeds than the default, use scripts/sim.sh. To repeat one run, and log its scripts and faults:
 //
-//	go test -C tests/sim -run TestSimulation -seed 17 -runs 1 -log sim.log
+//	go test -C tests/sim -run 'TestSimulation$' -seed 17 -runs 1 -log sim.log
 //
 // # Replay
 //

@@ -102,7 +102,7 @@ func newPlan(seed uint64) *plan {
 func newHealthyPlan(seed uint64, nodes, names int) *plan {
 	const expiry = 30 * second
 	return &plan{
-		cluster: sim.Config{Seed: seed, Nodes: nodes, MaxLatency: ms},
+		cluster: sim.Config{Seed: seed, Nodes: nodes},
 		clients: 3,
 		workload: workload.Config{
 			Names: names, Workers: 30, VirtualTime: true,
@@ -112,7 +112,8 @@ func newHealthyPlan(seed uint64, nodes, names int) *plan {
 		},
 		healthy: true,
 		firstPhase: workload.Phase{
-			Features: workload.AllFeatures, MaxHold: 3 * expiry, MaxPause: expiry / 10,
+			// LockAll holds some locks while it waits for others, which would count as idle time.
+			Features: workload.AllFeatures &^ workload.LockAll, MaxHold: 3 * expiry, MaxPause: expiry / 10,
 			NodesWork: true, LeasesLast: true,
 		},
 		cannotPipeline: 1, cannotSubscribe: 1, unreachableNode: noNode, slowNode: noNode,

@@ -79,7 +79,7 @@ func (r *run) execute() *result {
 	var rules checker.Rules
 	switch {
 	case r.healthy:
-		r.watchKeys()
+		rules = r.runWithoutFaults()
 	case r.broken != nothing:
 		r.injectFaults()
 	default:
@@ -99,8 +99,9 @@ func (r *run) execute() *result {
 	return res
 }
 
-// watchKeys lets the clients run until leases have needed several extensions, and checks the keys' TTLs meanwhile.
-func (r *run) watchKeys() {
+// runWithoutFaults lets the clients run until leases have needed several extensions, and checks the keys' TTLs
+// meanwhile. It returns the bounds on waiting.
+func (r *run) runWithoutFaults() checker.Rules {
 	const extensions = 7
 	for range extensions {
 		time.Sleep(r.workload.Options.Expiry / 3)
@@ -108,6 +109,9 @@ func (r *run) watchKeys() {
 			r.workload.CheckKeys(r.ledger.Add, false, node.Command)
 		}
 	}
+
+	// A lock that is left to expire is idle for its allowance for clock drift.
+	return checker.Rules{Until: time.Now(), MaxIdle: 2 * second}
 }
 
 // forgetSlot exempts slots from the check if they may have been evicted.

@@ -96,7 +96,7 @@ func TestSimulationOfAHotSemaphore(t *testing.T) {
 	}
 }
 
-// Some bugs take a mix of all features under load, rather than a fault. With one name, most workers wait. With
+// Some bugs take a mix of features under load, rather than a fault. With one name, most workers wait. With
 // many, most hold a lock.
 func TestSimulationOfHealthyNodesUnderLoad(t *testing.T) {
 	useOneProcessor(t)
