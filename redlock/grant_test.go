@@ -25,7 +25,7 @@ func TestNodeThatRefusedIsRepaired(t *testing.T) {
 		fake.Sleep(5 * time.Second)
 
 		repair := nodes[2].Last("acquire")
-		want.Equal(t, "tickets", tickets(nodes[2]), []string{"0", "-1", "-1", "-1"})
+		want.Equal(t, "tickets", tickets(nodes[2]), []string{"0", "-1", "-1", "-1"}) // -1 goes to the front
 		want.Equal(t, "ID", repair.ID(), nodes[0].Last("acquire").ID())
 		want.Equal(t, "tokens", repair.Arg(acquireTokens), "0")
 		want.Equal(t, "attempts on a node that has the lock", nodes[0].Count("acquire"), 1)

@@ -47,10 +47,10 @@ func TestConformanceWithOptions(t *testing.T) {
 	})
 }
 
-func runSuite(t *testing.T, newPool func(addr string) *redis.Pool) {
+func runSuite(t *testing.T, poolFor func(addr string) *redis.Pool) {
 	t.Parallel()
 	conformance.Run(t, serverAddrs(t), func(t *testing.T, addr string) core.Scripter {
-		pool := newPool(addr)
+		pool := poolFor(addr)
 		t.Cleanup(func() { pool.Close() })
 		return redigo.NewAt(pool, addr)
 	}, nil)

@@ -16,7 +16,7 @@ func (s *Scripter) Subscribe(ctx context.Context, channel string, ready func(), 
 	defer conn.Close()
 
 	stop := context.AfterFunc(ctx, func() {
-		defer func() { _ = recover() }() // conn may be the application's wrapper, and this is not its goroutine
+		defer func() { _ = recover() }() // if conn is the application's wrapper, it could not recover here itself
 		_ = conn.Close()
 	})
 	defer stop()

@@ -19,7 +19,7 @@ import (
 	"github.com/redlatch/redlatch/core"
 )
 
-// drainCount is how many connections are closed after their use once one has led to a replica. A stale connection may
+// After a READONLY reply, the next drainCount connections are closed instead of being reused. A stale connection may
 // also answer without READONLY, so this is about as many as a blocking pool holds by default.
 const drainCount = 1000
 

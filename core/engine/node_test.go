@@ -18,10 +18,10 @@ import (
 	"github.com/redlatch/redlatch/redlock"
 )
 
-// These tests are about how locks use the transport, which has its own.
+// These tests are about how locks use the transport, which has its own tests.
 
-// occupyAllSlots starts as many batches as may be in flight, so that further calls are queued.
-func occupyAllSlots(t *testing.T, eng *engine.Engine, node *fake.Node, reply fake.Handler) {
+// saturateNode starts as many batches as may be in flight, so that further calls are queued.
+func saturateNode(t *testing.T, eng *engine.Engine, node *fake.Node, reply fake.Handler) {
 	node.On("acquire", reply)
 	tryLockMany(t, eng, "slow", tuning.MaxBatchesInFlight)
 }
@@ -41,7 +41,7 @@ func TestTimeoutAndValidityCountFromTheSend(t *testing.T) {
 	fake.Run(t, func(t *testing.T) {
 		node := fake.NewNode()
 		eng := fake.NewEngine(t, &core.Options{Timeout: 150 * ms}, node)
-		occupyAllSlots(t, eng, node, fake.After(100*ms, grant))
+		saturateNode(t, eng, node, fake.After(100*ms, grant))
 
 		lease := fake.Lock(t, redlock.NewMutex(eng, "m"))
 		want.Equal(t, "time of the grant", fake.Now(), 200*ms)
@@ -53,7 +53,7 @@ func TestAttemptThatWasNeverSentIsNotReleased(t *testing.T) {
 	fake.Run(t, func(t *testing.T) {
 		node := fake.NewNode()
 		eng := fake.NewEngine(t, nil, node)
-		occupyAllSlots(t, eng, node, fake.After(10*ms, grant))
+		saturateNode(t, eng, node, fake.After(10*ms, grant))
 
 		_, err := redlock.NewMutex(eng, "m").TryLock(fake.Timeout(t, ms))
 		want.ErrorIs(t, err, context.DeadlineExceeded)
@@ -68,7 +68,7 @@ func TestExtensionsDoNotQueueBehindAcquisitions(t *testing.T) {
 		node := fake.NewNode()
 		eng := fake.NewEngine(t, nil, node)
 		lease := fake.Lock(t, redlock.NewMutex(eng, "m"))
-		occupyAllSlots(t, eng, node, fake.Hang)
+		saturateNode(t, eng, node, fake.Hang)
 
 		want.NoError(t, lease.Confirm(t.Context()))
 		want.Equal(t, "time taken", fake.Now(), 0)
@@ -80,7 +80,7 @@ func TestAutomaticExtensionsDoNotQueueBehindAcquisitions(t *testing.T) {
 		node := fake.NewNode()
 		eng := fake.NewEngine(t, &core.Options{Expiry: 3 * time.Second}, node)
 		fake.Lock(t, redlock.NewMutex(eng, "m"))
-		occupyAllSlots(t, eng, node, fake.Hang)
+		saturateNode(t, eng, node, fake.Hang)
 
 		fake.Sleep(2 * time.Second)
 		want.Equal(t, "extensions", node.Millis("extend"), []int{1000, 2000})

@@ -73,8 +73,9 @@ var sharedContenders = []contender{
 
 var allContenders = slices.Concat(mutexContenders, sharedContenders)
 
-func (c contender) isRedlatch() bool { return strings.HasPrefix(c.name, "redlatch") }
-func (c contender) isPeer() bool     { return !c.isRedlatch() && !strings.HasPrefix(c.name, "bare") }
+func (c contender) isPeer() bool {
+	return !strings.HasPrefix(c.name, "redlatch") && !strings.HasPrefix(c.name, "bare")
+}
 
 func contendersNamed(names ...string) []contender {
 	return slices.DeleteFunc(slices.Clone(allContenders), func(c contender) bool { return !slices.Contains(names, c.name) })

@@ -26,7 +26,7 @@ func (d figureData) keep(experiment, library string, m metric, value float64) {
 	d[experiment][library][m] = math.Round(value*1000) / 1000
 }
 
-// keepMedians records each library's medians for the figure.
+// keepMedians records the medians of libraries for the figure, and ignores other contenders.
 func (b *bench) keepMedians(experiment string, r results) {
 	for _, library := range libraries {
 		if len(r[library]) == 0 {

@@ -1,5 +1,5 @@
 // Package checker verifies a history of lock acquisitions, as the clients saw them. It knows nothing about
-// Redis or redlatch, so it works for any lock whose use can be recorded.
+// Redis or redlatch.
 //
 // Record each call as an [Acquisition], and pass them all to [Check] at the end.
 //

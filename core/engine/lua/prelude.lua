@@ -43,8 +43,8 @@ local VERSION_OF = 'version:'
 -- microseconds than this.
 local MAX_PROPOSAL_SKEW = 1000000
 
--- A kind may set this to a function(mode, ttl) that runs when id has been granted the lock. Its
--- result, if any, is the holder's slot.
+-- A kind may set this to a function(mode, ttl) that runs when id has been granted the lock, with the
+-- TTL that it asked for. Its result, if any, is the holder's slot.
 local onGrant
 
 -- Returns the server's clock in microseconds. It is read at most once per script.

@@ -11,7 +11,7 @@ local TOMBSTONE_TTL = 120000
 local MAX_TOMBSTONES_PRUNED = 100
 
 local function addTombstone()
-  redis.call('ZREM', tombstonesKey, id) -- first, so that a full server allows the ZADD; see prelude.lua
+  redis.call('ZREM', tombstonesKey, id) -- first, so that a server at maxmemory allows the ZADD; see prelude.lua
   redis.call('ZADD', tombstonesKey, integer(nowMillis() + TOMBSTONE_TTL), id)
   keepKey(tombstonesKey, TOMBSTONE_TTL)
 

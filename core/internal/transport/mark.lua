@@ -12,6 +12,6 @@ local index, ttl = ARGV[1], ARGV[2]
 local couldCheck, maySelect = pcall(function() return redis.acl_check_cmd('SELECT', '0') end)
 if maySelect or not couldCheck then redis.pcall('SELECT', '0') end
 
-redis.call('PEXPIRE', markKey, ttl) -- first, so that a full server allows the SET
+redis.call('PEXPIRE', markKey, ttl) -- first, so that a server at maxmemory allows the SET
 redis.call('SET', markKey, index, 'NX', 'PX', ttl)
 return tonumber(redis.call('GET', markKey))

@@ -47,7 +47,7 @@ type panel struct {
 	title, subtitle    string
 	experiment, metric string
 	format             string  // of the label beside each bar
-	unit               float64 // what the label's number counts
+	unit               float64 // the label shows the value divided by this
 }
 
 // A group is a grid of panels under a heading.
@@ -64,11 +64,11 @@ var groups = []group{
 		{"64 callers, loopback", "locks per second (longer is better)", "64 callers", "pairs/s", "%.0fk", 1000},
 		{"64 callers: server", "CPU time per lock", "64 callers", "server µs per pair", "%.1f µs", 1},
 		{"One caller, Redis 2 ms away", "time to lock and release", "one caller, 2 ms", "p50 µs", "%.1f ms", 1000},
-		{"8 processes, one lock, 2 ms away", "hand-overs per second (longer is better)", contended, "hand-overs/s", "%.0f", 1},
-		{"The same: fairness", "fewest grants to one (longer is better)", contended, "fewest grants", "%.0f", 1},
+		{"8 processes, one lock, 2 ms away", "grants per second (longer is better)", contended, "hand-overs/s", "%.0f", 1},
+		{"The same: the unluckiest process", "its grants in 3 s (longer is fairer)", contended, "fewest grants", "%.0f", 1},
 	}},
 	{"Faults", "Shorter is better. Usual TTLs: redlatch and redislock 30 s, redsync 8 s, rueidislock 5 s.", []panel{
-		{"Holder killed, all TTLs 2 s", "time until the next holder", "Holder killed", "takeover s", "%.1f s", 1},
+		{"Holder killed, all TTLs 2 s", "time to the next holder (about one TTL)", "Holder killed", "takeover s", "%.1f s", 1},
 		{"Holder partitioned", "time with two holders", "Holder partitioned", "two holders s", "%.2f s", 1},
 		{"Holder paused", "stale writes that fencing cannot reject", "Holder paused", "unfenced writes", "%.1f", 1},
 		{"Key deleted", "time with two holders", "Key deleted", "two holders s", "%.2f s", 1},

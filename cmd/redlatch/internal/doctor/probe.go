@@ -148,7 +148,7 @@ func (p *prober) subscribe(ctx context.Context) error {
 }
 
 // findDuplicate stores the node's index on the server, unless another node has stored its own there. All
-// databases of a server fail together, so it uses database 0 where the user may.
+// databases of a server fail together, so it uses database 0 where the user may, as the library's mark.lua does.
 func (p *prober) findDuplicate(ctx context.Context) (node int, found bool) {
 	const script = `
 		local couldCheck, maySelect = pcall(function() return redis.acl_check_cmd('SELECT', '0') end)
@@ -196,7 +196,7 @@ func (p *prober) distributesKeys(ctx context.Context) bool {
 		exists, err := p.client.Eval(ctx, script, []string{p.ownKey(strconv.Itoa(i)), key}).Int()
 		return err == nil && exists == 0
 	})
-	return missed && time.Since(start) < ttl
+	return missed && time.Since(start) < ttl // later, the key may just have expired
 }
 
 // anyConcurrently calls try n times at once, and reports whether any call returned true.

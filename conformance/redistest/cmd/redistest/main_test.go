@@ -52,7 +52,7 @@ func TestServersAreRemovedAfterASignal(t *testing.T) {
 		for _, signal := range []syscall.Signal{syscall.SIGTERM, syscall.SIGKILL} {
 			t.Run(string(kind)+"/"+signal.String(), func(t *testing.T) {
 				t.Parallel()
-				g, err := redistest.Open(t.Context(), 1, &redistest.Config{Kind: kind})
+				g, err := redistest.Open(t.Context(), 1, &redistest.Config{Kind: kind}) // checks that kind is available
 				if err != nil {
 					redistest.Skipf(t, "%v", err)
 				}
