@@ -78,7 +78,8 @@ func (c contender) isPeer() bool {
 }
 
 func contendersNamed(names ...string) []contender {
-	return slices.DeleteFunc(slices.Clone(allContenders), func(c contender) bool { return !slices.Contains(names, c.name) })
+	isUnwanted := func(c contender) bool { return !slices.Contains(names, c.name) }
+	return slices.DeleteFunc(slices.Clone(allContenders), isUnwanted)
 }
 
 func newGoRedis(addr string) *goredis.Client { return goredis.NewClient(&goredis.Options{Addr: addr}) }

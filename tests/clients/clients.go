@@ -41,7 +41,7 @@ type Endpoint struct {
 
 	Username, Password string
 	Database           int
-	TLS                *tls.Config
+	TLS                *tls.Config `json:"-"` // the chaos test sends the other fields to its workers
 
 	// MaxIdle is the size of redigo's pool, which would otherwise keep no connections. The default is 3, as in
 	// redigo's own example.

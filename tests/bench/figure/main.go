@@ -68,7 +68,8 @@ var groups = []group{
 		{"The same: the unluckiest process", "its grants in 3 s (longer is fairer)", contended, "fewest grants", "%.0f", 1},
 	}},
 	{"Faults", "Shorter is better. Usual TTLs: redlatch and redislock 30 s, redsync 8 s, rueidislock 5 s.", []panel{
-		{"Holder killed, all TTLs 2 s", "time to the next holder (about one TTL)", "Holder killed", "takeover s", "%.1f s", 1},
+		{"Holder killed, all TTLs 2 s", "time to the next holder (about one TTL)",
+			"Holder killed", "takeover s", "%.1f s", 1},
 		{"Holder partitioned", "time with two holders", "Holder partitioned", "two holders s", "%.2f s", 1},
 		{"Holder paused", "stale writes that fencing cannot reject", "Holder paused", "unfenced writes", "%.1f", 1},
 		{"Key deleted", "time with two holders", "Key deleted", "two holders s", "%.2f s", 1},
