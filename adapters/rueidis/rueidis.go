@@ -17,8 +17,8 @@ import (
 	"github.com/redlatch/redlatch/core"
 )
 
-// After a READONLY reply, the next drainCount connections are closed instead of being reused. A stale connection may
-// also answer without READONLY, so this is about as many as a blocking pool holds by default.
+// After a READONLY reply, the next drainCount connections are closed instead of being reused. Not every stale
+// connection can be recognized, so this is enough to replace nearly all of a default blocking pool.
 const drainCount = 1000
 
 // A Scripter runs scripts through a rueidis client. It is safe for concurrent use.
@@ -140,7 +140,7 @@ type commandMode int
 
 const (
 	shared   commandMode = iota // the one that the application's commands use too
-	blocking                    // one from the blocking pool, to which it returns without any cleanup
+	blocking                    // one from the blocking pool, which the client reuses without sending cleanup commands
 )
 
 func (s *Scripter) commands(calls []core.Call, mode commandMode) []rueidis.Completed {

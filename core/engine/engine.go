@@ -194,7 +194,8 @@ func (r *Resource) beginCall(ctx context.Context) error {
 	return nil
 }
 
-// register adds h to the held locks, and returns false if the engine is closing.
+// register adds h to the held locks, and counts it as user work until h.stopLocked. It returns false if the
+// engine is closing.
 func (e *Engine) register(h *heldLock) bool {
 	e.mu.Lock()
 	defer e.mu.Unlock()

@@ -13,8 +13,8 @@ import (
 // Rules adds bounds on waiting to the safety checks. A field that is zero or nil adds no bound.
 type Rules struct {
 	// From and Until delimit the period to which the bounds apply. A zero From means the whole history. Calls
-	// that are still waiting count as having waited until Until; if that is zero, they are ignored. Fairness
-	// applies to every call that started at or after From, regardless of Until.
+	// that are still waiting count as having waited until Until; if that is zero, MaxWait ignores them. Fairness
+	// applies to every call that started at or after From and got the lock, regardless of Until.
 	From, Until time.Time
 
 	// MaxWait bounds the time that a call waits, whether or not it gets the lock in the end.

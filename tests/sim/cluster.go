@@ -74,7 +74,7 @@ func (c *Cluster) AddClient() *Client {
 // SetFaults sets the probabilities of faults for all later calls and messages. nil turns them off.
 func (c *Cluster) SetFaults(f *Faults) { c.faults.Store(cmp.Or(f, &Faults{})) }
 
-// Heal ends the faults of all nodes, links and clients. Clients that have been killed stay dead.
+// Heal ends the faults of all nodes, links and clients, but not those of SetFaults. Killed clients stay dead.
 func (c *Cluster) Heal() {
 	for _, n := range c.Nodes {
 		n.Resume()
