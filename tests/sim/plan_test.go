@@ -99,7 +99,7 @@ func newPlan(seed uint64) *plan {
 
 // newHealthyPlan returns a plan with the default options, many workers and no faults. Every call must work, and
 // every lease must last.
-func newHealthyPlan(seed uint64, nodes, names int) *plan {
+func newHealthyPlan(seed uint64, nodes, names int, features workload.Features) *plan {
 	const expiry = 30 * second
 	return &plan{
 		cluster: sim.Config{Seed: seed, Nodes: nodes},
@@ -112,8 +112,7 @@ func newHealthyPlan(seed uint64, nodes, names int) *plan {
 		},
 		healthy: true,
 		firstPhase: workload.Phase{
-			// LockAll holds some locks while it waits for others, which would count as idle time.
-			Features: workload.AllFeatures &^ workload.LockAll, MaxHold: 3 * expiry, MaxPause: expiry / 10,
+			Features: features, MaxHold: 3 * expiry, MaxPause: expiry / 10,
 			NodesWork: true, LeasesLast: true,
 		},
 		cannotPipeline: 1, cannotSubscribe: 1, unreachableNode: noNode, slowNode: noNode,

@@ -110,6 +110,9 @@ func (r *run) runWithoutFaults() checker.Rules {
 		}
 	}
 
+	if r.firstPhase.Features&workload.LockAll != 0 {
+		return checker.Rules{} // it holds some locks while it waits for others, which would count as idle time
+	}
 	// A lock that is left to expire is idle for its allowance for clock drift.
 	return checker.Rules{Until: time.Now(), MaxIdle: 2 * second}
 }

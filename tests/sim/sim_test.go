@@ -100,18 +100,22 @@ func TestSimulationOfAHotSemaphore(t *testing.T) {
 // many, most hold a lock.
 func TestSimulationOfHealthyNodesUnderLoad(t *testing.T) {
 	useOneProcessor(t)
-	for _, nodes := range []int{1, 3} {
-		for _, names := range []int{1, 15} {
-			t.Run(fmt.Sprintf("%d nodes, %d names", nodes, names), func(t *testing.T) {
-				res := simulate(t, newHealthyPlan(*firstSeed, nodes, names))
-				for _, v := range res.violations {
-					t.Error(v)
-				}
-				if res.outcomes[workload.CountGrants] == 0 {
-					t.Errorf("no lock was granted:\n%v", res.outcomes)
-				}
-			})
-		}
+	const withoutLockAll = workload.AllFeatures &^ workload.LockAll
+	for name, p := range map[string]*plan{
+		"one node, one name":      newHealthyPlan(*firstSeed, 1, 1, withoutLockAll),
+		"one node, many names":    newHealthyPlan(*firstSeed, 1, 15, withoutLockAll),
+		"three nodes, one name":   newHealthyPlan(*firstSeed, 3, 1, withoutLockAll),
+		"three nodes, many names": newHealthyPlan(*firstSeed, 3, 15, workload.AllFeatures),
+	} {
+		t.Run(name, func(t *testing.T) {
+			res := simulate(t, p)
+			for _, v := range res.violations {
+				t.Error(v)
+			}
+			if res.outcomes[workload.CountGrants] == 0 {
+				t.Errorf("no lock was granted:\n%v", res.outcomes)
+			}
+		})
 	}
 }
 
