@@ -38,12 +38,19 @@ var (
 )
 
 func TestExportedAPIIsUnchanged(t *testing.T) {
+	stable, usedByTests := findPackages(t)
+
 	var lines []string
-	for _, dir := range stablePackages(t) {
+	for _, dir := range stable {
 		for _, declaration := range exportedIn(t, dir) {
 			if isStable(dir, declaration) {
 				lines = append(lines, path.Join("redlatch", dir)+": "+declaration)
 			}
+		}
+	}
+	for _, dir := range usedByTests {
+		if !slices.Contains(stable, dir) {
+			lines = append(lines, path.Join("redlatch", dir)+": exists")
 		}
 	}
 	want.Golden(t, "testdata/api.txt", lines)
@@ -56,9 +63,10 @@ func isStable(dir, declaration string) bool {
 	return !engineHook.MatchString(declaration)
 }
 
-// stablePackages returns the folders of the public packages, and of all those that another module imports from the
-// root. That module must still compile for a user who upgrades only the root.
-func stablePackages(t *testing.T) (dirs []string) {
+// findPackages returns the folders of the public packages, and of all those that another module imports from the
+// root. That module must still compile for a user who upgrades only the root. The packages that its tests import
+// must still exist, because the user's go mod tidy looks for them.
+func findPackages(t *testing.T) (stable, usedByTests []string) {
 	err := fs.WalkDir(os.DirFS(repository), ".", func(dir string, entry fs.DirEntry, err error) error {
 		if err != nil || !entry.IsDir() {
 			return err
@@ -68,21 +76,24 @@ func stablePackages(t *testing.T) (dirs []string) {
 		}
 
 		if !notPublic.MatchString(dir) {
-			dirs = append(dirs, dir)
+			stable = append(stable, dir)
 		}
 		if otherModule.MatchString(dir) {
-			dirs = append(dirs, importsFromRoot(t, dir)...)
+			pkg := readPackage(t, dir)
+			stable = append(stable, foldersInRoot(pkg.Imports)...)
+			usedByTests = slices.Concat(usedByTests, foldersInRoot(pkg.TestImports), foldersInRoot(pkg.XTestImports))
 		}
 		return nil
 	})
 	want.NoError(t, err)
 
-	slices.Sort(dirs)
-	return slices.Compact(dirs)
+	slices.Sort(stable)
+	slices.Sort(usedByTests)
+	return slices.Compact(stable), slices.Compact(usedByTests)
 }
 
-func importsFromRoot(t *testing.T, dir string) (dirs []string) {
-	for _, importPath := range readPackage(t, dir).Imports {
+func foldersInRoot(importPaths []string) (dirs []string) {
+	for _, importPath := range importPaths {
 		imported, isOurs := strings.CutPrefix(importPath, module+"/")
 		if isOurs && !otherModule.MatchString(imported) {
 			dirs = append(dirs, imported)
