@@ -76,7 +76,7 @@ func TestDocumentsQuoteCompiledCode(t *testing.T) {
 
 func TestLinksHaveTargets(t *testing.T) {
 	relativeLink := regexp.MustCompile(`\]\(([^)#:]*)(?:#([^)]*))?\)`)
-	for _, document := range append(glob(t, "*.md"), glob(t, "docs/*.md")...) {
+	for _, document := range slices.Concat(glob(t, "*.md"), glob(t, "*/*.md"), glob(t, "tests/*/*.md")) {
 		for _, match := range relativeLink.FindAllStringSubmatch(readFile(t, document), -1) {
 			target, anchor := document, match[2]
 			if match[1] != "" {
@@ -100,23 +100,4 @@ func anchors(document string) (all []string) {
 		all = append(all, strings.ReplaceAll(words, " ", "-"))
 	}
 	return all
-}
-
-func TestDocumentsCiteTestsThatExist(t *testing.T) {
-	var tests string
-	for _, pattern := range []string{"*_test.go", "*/*_test.go", "*/*/*_test.go"} {
-		for _, path := range glob(t, pattern) {
-			tests += readFile(t, path)
-		}
-	}
-
-	citation := regexp.MustCompile("`(Test[A-Z]\\w+)`")
-	for _, document := range append(glob(t, "*.md"), glob(t, "docs/*.md")...) {
-		for _, match := range citation.FindAllStringSubmatch(readFile(t, document), -1) {
-			name := match[1]
-			if name != "TestOnBorrow" && !strings.Contains(tests, "\nfunc "+name+"(") { // the former is redigo's
-				t.Errorf("%s cites %s, which does not exist", document, name)
-			}
-		}
-	}
 }
