@@ -3,7 +3,6 @@
 //	func TestLock(t *testing.T) {
 //		servers := redistest.Start(t, 3, nil)
 //		// Connect to servers[0].Addr() and so on.
-//		redistest.Do(t, servers[0].Pause)
 //	}
 //
 // The servers run in containers, through testcontainers-go, which pulls their image if it is missing. If
@@ -18,6 +17,6 @@
 //
 // # Stability
 //
-// Only what an adapter's author needs is stable: [Start], [Addrs], [Server.Addr], and the Image in [Config]. The rest
-// serves redlatch's own tests, and may change in any version.
+// Only what an adapter's author needs is stable: [Start], [Addrs], [Server.Addr], the Image in [Config], the two
+// variables above, and the redistest command. The rest serves redlatch's own tests, and may change in any version.
 package redistest
