@@ -145,14 +145,14 @@ git checkout --quiet --no-overlay "$start" -- '*go.mod' '*go.sum'
 git commit --quiet --message "Restore the replace directives after $version"
 
 if ! $apply; then
-	echo "The dry run succeeded. With APPLY=1, it would add two commits to $branch, and the tags $tags."
+	echo "The dry run succeeded. With -apply (APPLY=1 for make), it would add two commits to $branch, and the tags $tags."
 	exit
 fi
 cd "$repository"
 git pull --quiet --ff-only --tags "$work/clone" HEAD
 cat <<EOF
 
-$version has been committed and tagged locally. Once CI has passed, publish it:
+$version has been committed and tagged locally. If CI has passed for $start, publish it:
 
     git push --atomic origin $branch $tags
 

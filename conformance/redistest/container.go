@@ -218,13 +218,13 @@ func (c *container) kill(ctx context.Context) error {
 		if conn, err := net.DialTimeout("tcp", c.addr(), time.Second); err == nil {
 			return errors.Join(errors.New("the port still accepts connections"), conn.Close())
 		}
-		return ctx.Err()
+		return ctx.Err() // both checks also pass if ctx has ended
 	})
 }
 
 func (c *container) restart(ctx context.Context, empty bool) error {
 	if empty {
-		if err := c.delete(ctx); err != nil {
+		if err := c.removeFromEngine(ctx); err != nil {
 			return err
 		}
 		return c.create(ctx)
@@ -235,7 +235,7 @@ func (c *container) restart(ctx context.Context, empty bool) error {
 	})
 }
 
-func (c *container) delete(ctx context.Context) error {
+func (c *container) removeFromEngine(ctx context.Context) error {
 	return withDocker(ctx, func(docker *client.Client) error {
 		_, err := docker.ContainerRemove(ctx, c.name, client.ContainerRemoveOptions{Force: true, RemoveVolumes: true})
 		if errdefs.IsNotFound(err) {
@@ -249,5 +249,5 @@ func (c *container) remove() error {
 	defer c.stopWatchdog()
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
-	return c.delete(ctx)
+	return c.removeFromEngine(ctx)
 }

@@ -11,7 +11,7 @@ import (
 // A retryBudget bounds the memory and the calls that speculative releases cost on one node. A release is speculative
 // if the node is not known to have granted the lock. During an outage, every failed attempt may leave one.
 //
-// When the budget is used up, it keeps the oldest releases, because their attempts are the most likely to have run.
+// When the budget is used up, it admits no more releases, because the oldest attempts are the most likely to have run.
 type retryBudget struct {
 	releases chan struct{} // has an element for each release that is being retried
 	calls    chan struct{} // has an element for each retry that is in flight or has recently failed

@@ -46,7 +46,7 @@ var Rules = []Rule{
 	{Prefix: "NOUPTIME", Class: Permanent},
 	{Prefix: "BADTOKEN", Class: Permanent},
 	{Prefix: "DENIED", Class: Permanent},
-	{Prefix: "MOVED", Class: Permanent},
+	{Prefix: "MOVED", Class: Permanent}, // a cluster client would have followed it
 	{Prefix: "ERR No such master with that name", Class: Permanent},
 	{Prefix: "UNKILLABLE", Class: Permanent},
 

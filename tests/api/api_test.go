@@ -63,9 +63,10 @@ func isStable(dir, declaration string) bool {
 	return !engineHook.MatchString(declaration)
 }
 
-// findPackages returns the folders of the public packages, and of all those that another module imports from the
-// root. That module must still compile for a user who upgrades only the root. The packages that its tests import
-// must still exist, because the user's go mod tidy looks for them.
+// findPackages returns the folders of the public packages, and of all those that another library module imports from
+// the root. That module must still compile for a user who upgrades only the root. The packages that its tests import
+// must still exist, because the user's go mod tidy looks for them. The command is exempt, since go install builds it
+// with its own version of the root.
 func findPackages(t *testing.T) (stable, usedByTests []string) {
 	err := fs.WalkDir(os.DirFS(repository), ".", func(dir string, entry fs.DirEntry, err error) error {
 		if err != nil || !entry.IsDir() {

@@ -50,8 +50,7 @@ type Endpoint struct {
 	// SentinelRefresh is how often rueidis and valkey-go look for a new primary, in case they have missed the event.
 	SentinelRefresh time.Duration
 
-	// Tuned selects the settings that change how a client behaves under faults. They do not include
-	// AlwaysPipelining, which the adapters' documentation warns against.
+	// Tuned selects the settings that change how a client behaves under faults.
 	Tuned bool
 }
 

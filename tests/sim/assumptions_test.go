@@ -39,7 +39,7 @@ func focusedPlan(seed uint64, broken assumption, faults ...sim.Fault) *plan {
 				Expiry: expiry, Timeout: 3 * second, MaxBusyWait: 800 * ms, TokenRetention: 5 * second,
 			},
 		},
-		faultDuration: 90 * second,
+		faultPeriod:   90 * second,
 		firstPhase:    workload.Phase{Features: workload.AllFeatures, MaxHold: expiry, MaxPause: expiry / 2},
 		machineFaults: faults, faultInterval: expiry / 5, maxNodesOut: 1,
 		unreachableNode: noNode, slowNode: noNode, broken: broken,
@@ -101,7 +101,7 @@ func TestBrokenAssumptionsAreDetected(t *testing.T) {
 			name: "a clock is set back too far",
 			plan: func(seed uint64) *plan {
 				p := focusedPlan(seed, clockSetBack, sim.NodeClockStepped)
-				p.firstPhase.MaxPause, p.faultInterval, p.faultDuration = 40*time.Minute, 20*time.Minute, 8*time.Hour
+				p.firstPhase.MaxPause, p.faultInterval, p.faultPeriod = 40*time.Minute, 20*time.Minute, 8*time.Hour
 				return p
 			},
 			fail: tokens, intact: exclusion,
@@ -153,7 +153,7 @@ func TestRestartGuardSurvivesDataLoss(t *testing.T) {
 	total := simulateSeeds(t, 3, func(seed uint64) *plan {
 		p := focusedPlan(seed, nothing, sim.NodeLostAll, sim.ClientKilled)
 		p.enableRestartGuard()
-		p.faultInterval, p.faultDuration = 8*second, 3*time.Minute
+		p.faultInterval, p.faultPeriod = 8*second, 3*time.Minute
 		return p
 	})
 	checkSurvived(t, total, sim.NodeLostAll)
@@ -190,7 +190,7 @@ func replacingCommand(name, statement string) func(seed uint64) *plan {
 	`
 	return func(seed uint64) *plan {
 		p := focusedPlan(seed, scriptHasBug)
-		p.faultDuration = 20 * second
+		p.faultPeriod = 20 * second
 		p.wrapScript = func(source string) string { return prefix + source }
 		return p
 	}

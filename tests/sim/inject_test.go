@@ -43,7 +43,7 @@ func (r *run) injectFaults() {
 		node.SetReplicationLag(r.replicationLag)
 	}
 
-	ctx, cancel := context.WithTimeout(context.Background(), r.faultDuration)
+	ctx, cancel := context.WithTimeout(context.Background(), r.faultPeriod)
 	defer cancel()
 	for backoff.Sleep(ctx, r.random.between(0, 2*r.faultInterval)) && r.stats.Scripts.Load() < maxScripts {
 		if len(r.machineFaults) > 0 {

@@ -26,7 +26,7 @@ type plan struct {
 
 	// The first period of the run has faults, unless the plan is healthy. Then it is the only period.
 	healthy        bool
-	faultDuration  time.Duration
+	faultPeriod    time.Duration // the length of that period
 	firstPhase     workload.Phase
 	networkFaults  sim.Faults
 	machineFaults  []sim.Fault
@@ -133,12 +133,12 @@ func (p *plan) chooseLoad(r chooser) {
 	phase.MaxPause = max(200*ms, time.Duration(float64(phase.MaxHold/2)*workersPerLock/utilization))
 
 	p.faultInterval = pick(r, expiry/16, expiry/4, expiry, 4*expiry)
-	p.faultDuration = min(pick(r, 60*expiry, 120*expiry), max(150*(phase.MaxHold+phase.MaxPause), 8*expiry))
+	p.faultPeriod = min(pick(r, 60*expiry, 120*expiry), max(150*(phase.MaxHold+phase.MaxPause), 8*expiry))
 
 	// In some runs the locks are rarely used, so that their keys expire and faults pile up in between.
 	if r.chance(0.3) {
 		phase.MaxPause = 20 * time.Minute
-		p.faultDuration = 6 * time.Hour
+		p.faultPeriod = 6 * time.Hour
 		p.faultInterval = max(p.faultInterval, time.Minute)
 	}
 }
@@ -148,7 +148,7 @@ func (p *plan) chooseLoad(r chooser) {
 func (p *plan) useHotSemaphore() {
 	p.workload.Workers = max(p.workload.Workers, 3)
 	p.firstPhase = workload.Phase{HotSemaphore: true, MaxHold: 10 * ms, MaxPause: 10 * ms}
-	p.faultDuration, p.faultInterval = 3*second, second
+	p.faultPeriod, p.faultInterval = 3*second, second
 }
 
 func (p *plan) chooseNetworkFaults(r chooser) {
