@@ -177,6 +177,7 @@ func TestCrashedHoldersPermitsAndSlotsAreReused(t *testing.T) {
 		w.lock(crashed.permits(2, 4))
 		w.lock(crashed.permits(1, 4))
 		crashed.kill()
+		wantEqual(w, "the TTL of the slots", w.nodes[0].ttl(permit.keyPrefix+"slots"), w.nodes[0].ttl(permit.holdersKey))
 
 		time.Sleep(cadence)
 		lease := w.tryLock(p.permits(1, 4)) // it keeps the keys from expiring
