@@ -193,6 +193,7 @@ func testStallLeavesThePoolAlone(e *env) {
 	us := e.newProxiedProcess(redlatch.Options{Timeout: 300 * time.Millisecond})
 	p := us.proxies[0]
 	e.fillPools(us)
+	time.Sleep(200 * time.Millisecond) // the client may be closing connections that its pool has no room for
 	before := p.Recordings()
 
 	p.Stall(proxy.Both)
