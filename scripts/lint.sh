@@ -15,7 +15,7 @@ root_has_no_dependencies() {
 }
 
 workspace_lists_every_module() {
-	diff <(modules) <(sed -n 's|^\t\./||p; s|^\t\.$|.|p' go.work | sort)
+	diff <(modules) <(sed -n 's|^[[:blank:]]\./||p; s|^[[:blank:]]\.$|.|p' go.work | sort)
 }
 
 valkeygo_is_generated() {

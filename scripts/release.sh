@@ -25,7 +25,7 @@ tag_of() {
 dependencies() {
 	local dir
 	for dir in $(published_modules); do
-		if grep -Eq "^(require)?\s+$(module_path "$dir") v" "$1/go.mod"; then echo "$dir"; fi
+		if grep -Eq "^(require)?[[:blank:]]+$(module_path "$dir") v" "$1/go.mod"; then echo "$dir"; fi
 	done
 }
 

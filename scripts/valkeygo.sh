@@ -15,9 +15,9 @@ for source in adapters/rueidis/*.go; do
 			s#github.com/redis/rueidis#github.com/valkey-io/valkey-go#
 			s#adapters/rueidis#adapters/valkeygo#
 			s#^(package|// Package) rueidis#\1 valkeygo#
-			s/\brueidis\.([A-Z])/valkey.\1/g
-			s/\b(Is|Non)?Redis(Error|Result|Nil)\b/\1Valkey\2/g
-			s/\brueidis\b/valkey-go/g
+			s/rueidis\.([A-Z])/valkey.\1/g
+			s/Redis(Error|Result|Nil)/Valkey\1/g
+			s/rueidis/valkey-go/g
 		' "$source"
 	} | gofmt >"$target/${file/rueidis/valkeygo}"
 done
