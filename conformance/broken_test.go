@@ -76,6 +76,7 @@ var bugs = []struct {
 	{"Locks/Owned", usesPrivateKeys, "while it is held"},
 	{"Locks/OwnedWaiting", usesPrivateKeys, "Acquire to join the queue"},
 	{"Locks/MinReplicas", inventsAcknowledgements, "want NOREPLICAS"},
+	{"Locks/MinReplicas", refusesToWaitAfterWriting, "TryLock after the refused call"},
 	{"Locks/FixedTTL", fakesScript("setttl.lua"), "shorter"},
 	{"Locks/ExpiryPerLock", usesPrivateKeys, "two holders"},
 	{"Locks/MinimumHold", usesPrivateKeys, "within the minimum hold time"},

@@ -421,6 +421,16 @@ func inventsAcknowledgements(a *adapter) {
 	}
 }
 
+func refusesToWaitAfterWriting(a *adapter) {
+	a.wait = func(ctx context.Context, calls []core.Call, _ int, _ time.Duration) ([]any, int, error) {
+		if calls[0].Command == "EVALSHA" {
+			return []any{core.ErrNoScript}, 0, nil // so that the write does not depend on the script cache
+		}
+		_, _ = a.pipeline(ctx, calls)
+		return nil, 0, core.ErrInvalid
+	}
+}
+
 func dropsRepliesIfWaitFails(a *adapter) {
 	a.wait = func(ctx context.Context, calls []core.Call, n int, d time.Duration) ([]any, int, error) {
 		replies, acknowledged, err := a.correct.PipelineAndWait(ctx, calls, n, d)

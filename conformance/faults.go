@@ -215,7 +215,7 @@ func testStallLeavesThePoolAlone(e *env) {
 func testHungServer(e *env) {
 	s, p := e.connectThroughProxy(e.addrs[0])
 	e.mustSend(s, e.script(`return 1`))
-	methods := methodsOf(s)
+	methods := e.methodsOf(s)
 	p.Stall(proxy.Replies)
 
 	const timeout = 100 * time.Millisecond

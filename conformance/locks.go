@@ -369,7 +369,14 @@ func testMinReplicas(e *env) {
 
 	// WAIT takes a quarter of the timeout.
 	strict := e.newProcess(redlatch.Options{MinReplicas: tooManyReplicas, Timeout: 6 * time.Second})
-	if _, err := strict.Mutex("mutex").TryLock(e.ctx); !failure.HasCode(err, "NOREPLICAS") {
+	_, err := strict.Mutex("mutex").TryLock(e.ctx)
+	if e.refusalToWait() != nil {
+		e.wantError(err, redlatch.ErrInvalid, "TryLock with an adapter that refuses to send WAIT")
+		_, err = other.Mutex("mutex").TryLock(e.ctx)
+		e.must(err, "TryLock after the refused call")
+		return
+	}
+	if !failure.HasCode(err, "NOREPLICAS") {
 		e.Fatalf("TryLock without enough replicas: got %v, want NOREPLICAS", err)
 	}
 	e.lock(other.Mutex("mutex"))

@@ -50,11 +50,11 @@ type pipeline struct {
 	send func(context.Context, []core.Call) ([]any, error)
 }
 
-func pipelinesOf(s core.Scripter) (pipelines []pipeline) {
+func (e *env) pipelinesOf(s core.Scripter) (pipelines []pipeline) {
 	if pipeliner, ok := s.(core.Pipeliner); ok {
 		pipelines = append(pipelines, pipeline{"Pipeline", pipeliner.Pipeline})
 	}
-	if waiter, ok := s.(core.ReplicaWaiter); ok {
+	if waiter, ok := s.(core.ReplicaWaiter); ok && e.refusalToWait() == nil {
 		send := func(ctx context.Context, calls []core.Call) ([]any, error) {
 			replies, _, err := waiter.PipelineAndWait(ctx, calls, 0, time.Second) // 0 replicas need no waiting
 			return replies, err
@@ -66,11 +66,31 @@ func pipelinesOf(s core.Scripter) (pipelines []pipeline) {
 
 // requirePipelines is like pipelinesOf, but skips the case if there are none.
 func (e *env) requirePipelines(s core.Scripter) []pipeline {
-	pipelines := pipelinesOf(s)
+	pipelines := e.pipelinesOf(s)
 	if len(pipelines) == 0 {
-		e.Skip("the adapter is neither a core.Pipeliner nor a core.ReplicaWaiter")
+		e.Skip("the adapter is not a core.Pipeliner, and cannot wait for replicas")
 	}
 	return pipelines
+}
+
+// refusalToWait returns the error with which PipelineAndWait refuses every call on this deployment, or nil if it
+// does not. The adapter must be a [core.ReplicaWaiter]. It uses a new client, because a case may be disrupting its own.
+func (e *env) refusalToWait() error {
+	waiter := e.connect().(core.ReplicaWaiter)
+	_, _, err := waiter.PipelineAndWait(e.ctx, []core.Call{e.script(`return 1`)}, 0, time.Second)
+	if errors.Is(err, core.ErrInvalid) {
+		return err
+	}
+	return nil
+}
+
+// requireWaiter returns s as a ReplicaWaiter, or skips the case if it is none or refuses to wait.
+func (e *env) requireWaiter(s core.Scripter) core.ReplicaWaiter {
+	waiter := implements[core.ReplicaWaiter](e, s)
+	if err := e.refusalToWait(); err != nil {
+		e.Skipf("the adapter refuses to send WAIT: %v", err)
+	}
+	return waiter
 }
 
 // mustNotBlock calls f while the server behind p hangs. A method that waits for the server then takes at
@@ -149,7 +169,7 @@ func testOneRoundTrip(e *env) {
 	// A client that waits for a reply between two calls sends them in separate writes. That is also possible
 	// for a client that does not wait, so require only that some of them arrive together.
 	calls := slices.Repeat([]core.Call{e.script(`return 1`)}, 20)
-	for _, pipeline := range pipelinesOf(s) {
+	for _, pipeline := range e.pipelinesOf(s) {
 		before := p.Stats().Marked
 		_, err := pipeline.send(e.ctx, calls)
 		e.must(err, pipeline.name)
@@ -181,7 +201,7 @@ func write(key string) core.Call {
 
 func testWaitUsesTheSameConnection(e *env) {
 	s, p := e.connectThroughProxy(e.addrs[0])
-	waiter := implements[core.ReplicaWaiter](e, s)
+	waiter := e.requireWaiter(s)
 	e.fillPool(s, p)
 
 	call := write(e.key("replicated"))
@@ -209,7 +229,7 @@ var replicaOffset = regexp.MustCompile(`,offset=(\d+)`)
 // testWaitCountsReplicas needs no proxy, so it also runs on Sentinel and Cluster deployments.
 func testWaitCountsReplicas(e *env) {
 	s := e.connect()
-	waiter := implements[core.ReplicaWaiter](e, s)
+	waiter := e.requireWaiter(s)
 	e.requireReplication(s)
 
 	calls := []core.Call{write(e.key("k"))}
@@ -249,7 +269,7 @@ func (e *env) replicaOffsets(s core.Scripter, key string) (offsets []int) {
 }
 
 func testRejectedWait(e *env) {
-	waiter := implements[core.ReplicaWaiter](e, e.connect())
+	waiter := e.requireWaiter(e.connect())
 	const invalidTimeout = -time.Second
 	replies, _, err := waiter.PipelineAndWait(e.ctx, []core.Call{e.script(`return 1`)}, 1, invalidTimeout)
 	if !failure.HasCode(err, "ERR") {
@@ -261,7 +281,7 @@ func testRejectedWait(e *env) {
 // testOtherCallsProceedDuringWait uses calls through the same Scripter in place of the application's commands.
 func testOtherCallsProceedDuringWait(e *env) {
 	s := e.connect()
-	waiter := implements[core.ReplicaWaiter](e, s)
+	waiter := e.requireWaiter(s)
 	e.requireReplication(s)
 	exists := e.script(`return redis.call('EXISTS', KEYS[1])`)
 	e.mustSend(s, exists)

@@ -62,11 +62,11 @@ type method struct {
 	send func(context.Context, core.Call) (any, error)
 }
 
-func methodsOf(s core.Scripter) []method {
+func (e *env) methodsOf(s core.Scripter) []method {
 	methods := []method{{"Eval or EvalSha", func(ctx context.Context, call core.Call) (any, error) {
 		return send(ctx, s, call)
 	}}}
-	for _, p := range pipelinesOf(s) {
+	for _, p := range e.pipelinesOf(s) {
 		methods = append(methods, method{p.name, func(ctx context.Context, call core.Call) (any, error) {
 			replies, err := p.send(ctx, []core.Call{call})
 			if err != nil {
@@ -116,7 +116,7 @@ func testSendsOneCommand(e *env) {
 
 func testReachesThePrimary(e *env) {
 	const increment = `local n = redis.call('INCR', KEYS[1]); redis.call('EXPIRE', KEYS[1], 60); return n`
-	methods := slices.Concat(methodsOf(e.connect()), methodsOf(e.connect()))
+	methods := slices.Concat(e.methodsOf(e.connect()), e.methodsOf(e.connect()))
 
 	for i := range 16 { // enough to reach every primary of a small cluster
 		call := core.Call{Command: "EVAL", Script: increment, Keys: []string{e.prefix() + strconv.Itoa(i)}}
@@ -127,7 +127,7 @@ func testReachesThePrimary(e *env) {
 }
 
 func testConcurrentCalls(e *env) {
-	methods := methodsOf(e.connect())
+	methods := e.methodsOf(e.connect())
 	err := concurrently(16, func(caller int) error {
 		m := methods[caller%len(methods)]
 		for i := range 20 {
@@ -161,7 +161,7 @@ func testBinaryData(e *env) {
 
 	call := e.script(digests, values...)
 	call.Keys = []string{e.key(" a b"), e.key("\r\n"), e.key(string(everyByte))}
-	for _, m := range methodsOf(e.connect()) {
+	for _, m := range e.methodsOf(e.connect()) {
 		e.wantReply(m, call, []any{digest(call.Keys), digest(values), int64(len(values))})
 		e.wantReply(m, e.script(`return #ARGV`), int64(0))
 		e.wantReply(m, e.script(`return ARGV[1]`, string(everyByte)), string(everyByte))
@@ -169,7 +169,7 @@ func testBinaryData(e *env) {
 }
 
 func testSlicesAreNotModified(e *env) {
-	for _, m := range methodsOf(e.connect()) {
+	for _, m := range e.methodsOf(e.connect()) {
 		keys := []string{e.key("b"), e.key("a"), "spare", "spare", "spare", "spare"}
 		args := []string{"b", "a", "spare", "spare", "spare", "spare"}
 		before := slices.Concat(keys, args)
@@ -191,7 +191,7 @@ func testReplyTypes(e *env) {
 		`{}`:                       []any{},
 		`{1, '2', {3, {'4'}, {}}}`: []any{int64(1), "2", []any{int64(3), []any{"4"}, []any{}}},
 	}
-	for _, m := range methodsOf(e.connect()) {
+	for _, m := range e.methodsOf(e.connect()) {
 		for expression, want := range replies {
 			e.wantReply(m, e.script("return "+expression), want)
 		}
@@ -200,7 +200,7 @@ func testReplyTypes(e *env) {
 
 func testRepliesAreNotReused(e *env) {
 	const echo = `return {ARGV[1], {ARGV[1]}}`
-	for _, m := range methodsOf(e.connect()) {
+	for _, m := range e.methodsOf(e.connect()) {
 		kept, err := m.send(e.ctx, e.script(echo, "first"))
 		for range 10 {
 			e.wantReply(m, e.script(echo, "later"), []any{"later", []any{"later"}})
@@ -211,7 +211,7 @@ func testRepliesAreNotReused(e *env) {
 
 func testErrorReplies(e *env) {
 	replies := []string{"ERR something is wrong", "BUSY a slow script", "CUSTOM this is no NOSCRIPT error"}
-	for _, m := range methodsOf(e.connect()) {
+	for _, m := range e.methodsOf(e.connect()) {
 		for _, want := range replies {
 			_, err := m.send(e.ctx, e.script(`return redis.error_reply(ARGV[1])`, want))
 			if got := failure.Reply(err); got != want {
@@ -228,11 +228,11 @@ func testErrorReplies(e *env) {
 // the first of several that shared it, and on a race between the client's goroutines. testNetworkErrors makes enough
 // calls in each situation to meet all of these errors in every run.
 func testNetworkErrors(e *env) {
-	for i := range methodsOf(e.connect()) {
+	for i := range e.methodsOf(e.connect()) {
 		// Each situation gets a new client, because a client may be slow to reconnect.
 		connect := func() (method, *proxy.Proxy) {
 			s, p := e.connectThroughProxy(e.addrs[0])
-			m := methodsOf(s)[i]
+			m := e.methodsOf(s)[i]
 			e.wantReply(m, e.script(`return 1`), int64(1))
 			return m, p
 		}
@@ -278,7 +278,7 @@ func (e *env) checkNetworkErrors(m method) error {
 }
 
 func testNoScript(e *env) {
-	for _, m := range methodsOf(e.connect()) {
+	for _, m := range e.methodsOf(e.connect()) {
 		call := e.uncachedScript(m.name)
 		_, err := m.send(e.ctx, byDigest(call))
 		e.wantError(err, core.ErrNoScript, m.name+" of an unknown digest")
@@ -302,7 +302,7 @@ func testClosedClient(e *env) {
 		e.Skip("the subtest that opens the client did not run")
 	}
 
-	for _, m := range methodsOf(s) {
+	for _, m := range e.methodsOf(s) {
 		e.eventually(core.ErrClosed, m.name+" on a closed client", func() error { // it may close in the background
 			_, err := m.send(e.ctx, e.script(`return 1`))
 			return err
@@ -315,7 +315,7 @@ func testClosedClient(e *env) {
 func testDiscardedConnection(e *env) {
 	s, p := e.connectThroughProxy(e.addrs[0])
 	e.fillPool(s, p)
-	methods := methodsOf(s)
+	methods := e.methodsOf(s)
 
 	callWith := func(contexts ...context.Context) error {
 		return concurrently(32, func(i int) error {
@@ -345,7 +345,7 @@ func testDiscardedConnection(e *env) {
 func testExhaustedPool(e *env) {
 	s, p := e.connectThroughProxy(e.addrs[0])
 	p.Delay(50 * time.Millisecond) // keeps the connections busy
-	methods := methodsOf(s)
+	methods := e.methodsOf(s)
 
 	err := concurrently(24, func(i int) error {
 		_, err := methods[i%len(methods)].send(e.ctx, e.script(`return 1`))
@@ -378,7 +378,7 @@ func (c *watchedContext) use() context.Context {
 }
 
 func testPassesTheContext(e *env) {
-	for _, m := range methodsOf(e.connect()) {
+	for _, m := range e.methodsOf(e.connect()) {
 		ctx := &watchedContext{Context: e.ctx}
 		_, err := m.send(ctx, e.script(`return 1`))
 		e.must(err, m.name)

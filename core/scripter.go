@@ -105,6 +105,9 @@ type ReplicaWaiter interface {
 	// milliseconds, and the server validates both numbers. WAIT blocks its connection, so nothing else
 	// may be using that connection meanwhile. If the server answers WAIT with an error, that is
 	// returned as err together with the calls' replies.
+	//
+	// If the client cannot do this on its kind of deployment, PipelineAndWait always returns an error that wraps
+	// [ErrInvalid] and says what to use instead, without running the calls.
 	PipelineAndWait(ctx context.Context, calls []Call, replicas int, timeout time.Duration) (
 		replies []any, acknowledged int, err error)
 }

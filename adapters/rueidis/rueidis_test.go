@@ -5,8 +5,8 @@ import (
 	"context"
 	"crypto/tls"
 	"errors"
+	"fmt"
 	"net"
-	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -20,7 +20,10 @@ import (
 	"github.com/redlatch/redlatch/internal/testkit/proxy"
 )
 
-var ctx = context.Background()
+var (
+	ctx   = context.Background()
+	modes = []rueidis.ClientMode{rueidis.ClientModeStandalone, rueidis.ClientModeSentinel, rueidis.ClientModeCluster}
+)
 
 // A failingOver client sends pipelines on a connection that has been closed, as happens during a failover.
 type failingOver struct {
@@ -61,8 +64,7 @@ func TestWrongPasswordIsAPermanentFailure(t *testing.T) {
 	credentials = rueidis.AuthCredentials{Username: "unknown", Password: "wrong"}
 
 	// NewClient has already connected, but a dedicated connection has to authenticate again.
-	call := core.Call{Command: "EVAL", Script: "return 1", Keys: []string{"k"}}
-	_, _, err := adapter.New(client).PipelineAndWait(ctx, []core.Call{call}, 0, time.Second)
+	_, _, err := adapter.New(client).PipelineAndWait(ctx, []core.Call{script("return 1")}, 0, time.Second)
 	if err == nil || (&core.NodeError{Err: err}).Temporary() || !strings.Contains(err.Error(), "WRONGPASS") {
 		t.Errorf("PipelineAndWait() = %v, want a permanent failure with WRONGPASS", err)
 	}
@@ -89,53 +91,58 @@ func TestDeadlineDoesNotCloseTheSharedConnection(t *testing.T) {
 	}
 }
 
-func TestConnectionToAReplicaIsReplaced(t *testing.T) {
-	for reply, wantDials := range map[string][]int{
-		"READONLY You can't write": {0, 1, 1, 2},
-		"ERR Error running script (call to f_1): @user_script:1: -READONLY You can't write": {0, 1, 1, 2},
-		"OOM command not allowed": {0, 0, 0, 0},
+func TestOnlyAConnectionToAReplicaIsReplaced(t *testing.T) {
+	for reply, wantDials := range map[string]int32{
+		"READONLY You can't write": 1,
+		"ERR Error running script (call to f_1): @user_script:1: -READONLY You can't write": 1,
+		"OOM command not allowed": 0,
 	} {
-		p, err := proxy.Start(serverAddrs(t)[0])
-		if err != nil {
-			t.Fatal(err)
-		}
-		t.Cleanup(p.Close)
-		s := adapter.New(newClient(t, p.Addr(), rueidis.ClientOption{PipelineMultiplex: -1}))
-		before := p.Stats().Accepted
-
-		// The first call uses the shared connection, which is already open. The second opens one in the pool, and the
-		// third closes that.
-		var dials []int
-		for range wantDials {
-			_, err := s.Eval(context.Background(), "return {err = ARGV[1]}", []string{"k"}, []string{reply})
-			if err == nil || !strings.Contains(err.Error(), reply) {
-				t.Errorf("Eval() = %v, want %s", err, reply)
+		for _, usesPool := range []bool{false, true} {
+			opts := rueidis.ClientOption{DisableAutoPipelining: usesPool, PipelineMultiplex: -1}
+			client := newWatchedClient(t, rueidis.ClientModeStandalone, opts)
+			s := adapter.New(client)
+			pipeline := func(calls ...core.Call) ([]any, error) { return s.Pipeline(ctx, calls) }
+			pipelineAndWait := func(calls ...core.Call) ([]any, error) {
+				replies, _, err := s.PipelineAndWait(ctx, calls, 0, time.Second)
+				return replies, err
 			}
-			dials = append(dials, p.Stats().Accepted-before)
-		}
-		if !slices.Equal(dials, wantDials) {
-			t.Errorf("after %q, the client has opened %d connections, want %d", reply, dials, wantDials)
+
+			// The second time, Pipeline has left the shared connection. Each round begins with one idle connection in the pool.
+			if _, err := pipelineAndWait(script("return 1")); err != nil {
+				t.Fatal(err)
+			}
+			for round, send := range []func(...core.Call) ([]any, error){pipeline, pipeline, pipelineAndWait} {
+				before := client.dials.Load()
+				replies, err := send(script("return {err = ARGV[1]}", reply))
+				if err != nil || !strings.Contains(fmt.Sprint(replies), reply) {
+					t.Fatalf("got %v and the error %v, want %s", replies, err, reply)
+				}
+				for range 5 {
+					if _, err := send(script("return 1")); err != nil {
+						t.Fatal(err)
+					}
+				}
+				if dials := client.dials.Load() - before; dials != wantDials {
+					t.Errorf("DisableAutoPipelining=%t, round %d: after %q, the client has opened %d connections, want %d",
+						usesPool, round, reply, dials, wantDials)
+				}
+			}
 		}
 	}
 }
 
-func TestConnectionsAreReusedOnceThePoolIsDrained(t *testing.T) {
-	client := newWatchedClient(t, rueidis.ClientModeStandalone)
-	s := adapter.New(client)
-	before := client.dials.Load()
-
-	const readOnly = "return {err = 'READONLY replica'}"
-	scripts := slices.Repeat([]string{"return 1"}, 1100)
-	scripts[10], scripts[20] = readOnly, readOnly // the second starts the count again
-	for _, script := range scripts {
-		calls := []core.Call{{Command: "EVAL", Script: script, Keys: []string{"k"}}}
-		if _, _, err := s.PipelineAndWait(ctx, calls, 0, time.Second); err != nil {
-			t.Fatal(err)
+func TestOnlyAClusterClientRefusesToWait(t *testing.T) {
+	for _, mode := range modes {
+		s := adapter.New(newWatchedClient(t, mode, rueidis.ClientOption{}))
+		_, _, err := s.PipelineAndWait(ctx, []core.Call{script("return 1")}, 0, time.Second)
+		if errors.Is(err, core.ErrInvalid) != (mode == rueidis.ClientModeCluster) {
+			t.Errorf("%s: PipelineAndWait() = %v", mode, err)
 		}
 	}
-	if dials := client.dials.Load() - before; dials != 1011 {
-		t.Errorf("the client has opened %d connections, want 1,010 that were closed and one that is reused", dials)
-	}
+}
+
+func script(source string, args ...string) core.Call {
+	return core.Call{Command: "EVAL", Script: source, Keys: []string{"k"}, Args: args}
 }
 
 // A watchedClient claims to have the given mode, and counts its connections and their cleanups.
@@ -145,27 +152,18 @@ type watchedClient struct {
 	dials, cleanups atomic.Int32
 }
 
-func newWatchedClient(t *testing.T, mode rueidis.ClientMode) *watchedClient {
+func newWatchedClient(t *testing.T, mode rueidis.ClientMode, opts rueidis.ClientOption) *watchedClient {
 	c := &watchedClient{mode: mode}
-	c.Client = newClient(t, serverAddrs(t)[0], rueidis.ClientOption{
-		AlwaysPipelining: true, // only pipelining connections are cleaned up, and any may become one by chance
-		DialCtxFn: func(ctx context.Context, addr string, dialer *net.Dialer, _ *tls.Config) (net.Conn, error) {
-			c.dials.Add(1)
-			conn, err := dialer.DialContext(ctx, "tcp", addr)
-			return watchedConn{conn, &c.cleanups}, err
-		},
-	})
+	opts.DialCtxFn = func(ctx context.Context, addr string, dialer *net.Dialer, _ *tls.Config) (net.Conn, error) {
+		c.dials.Add(1)
+		conn, err := dialer.DialContext(ctx, "tcp", addr)
+		return watchedConn{conn, &c.cleanups}, err
+	}
+	c.Client = newClient(t, serverAddrs(t)[0], opts)
 	return c
 }
 
 func (c *watchedClient) Mode() rueidis.ClientMode { return c.mode }
-
-func (c *watchedClient) DoMulti(ctx context.Context, cmds ...rueidis.Completed) []rueidis.RedisResult {
-	if c.mode == rueidis.ClientModeCluster && cmds[len(cmds)-1].Commands()[0] == "WAIT" {
-		panic("a cluster client may send WAIT to another server than the writes")
-	}
-	return c.Client.DoMulti(ctx, cmds...)
-}
 
 type watchedConn struct {
 	net.Conn
@@ -179,15 +177,17 @@ func (c watchedConn) Write(data []byte) (int, error) {
 
 // The client panics if the server refuses its cleanup, which a server may start to do at any moment.
 func TestClientNeverCleansUpAConnection(t *testing.T) {
-	modes := []rueidis.ClientMode{rueidis.ClientModeStandalone, rueidis.ClientModeSentinel, rueidis.ClientModeCluster}
 	for _, mode := range modes {
-		client := newWatchedClient(t, mode)
+		// Only pipelining connections are cleaned up, and any may become one by chance.
+		client := newWatchedClient(t, mode, rueidis.ClientOption{AlwaysPipelining: true})
 		s := adapter.New(client)
-		for _, script := range []string{"return 1", "return {err = 'READONLY replica'}", "return 1"} {
-			calls := []core.Call{{Command: "EVAL", Script: script, Keys: []string{"k"}}}
-			_, pipelineErr := s.Pipeline(ctx, calls)
-			_, _, waitErr := s.PipelineAndWait(ctx, calls, 0, time.Second)
-			if err := errors.Join(pipelineErr, waitErr); err != nil {
+		for _, source := range []string{"return 1", "return {err = 'READONLY replica'}", "return 1"} {
+			calls := []core.Call{script(source)}
+			_, err := s.Pipeline(ctx, calls)
+			if err == nil && mode != rueidis.ClientModeCluster {
+				_, _, err = s.PipelineAndWait(ctx, calls, 0, time.Second)
+			}
+			if err != nil {
 				t.Fatal(err)
 			}
 		}

@@ -30,12 +30,9 @@
 // primary, it keeps its shared connection to the old one. After the first READONLY, the adapter therefore uses
 // the blocking pool. The application's own commands recover only if ConnLifetime is set, in versions that have it.
 //
-// After a READONLY from that pool, the adapter closes the next 1,000 connections that it uses. Each stale one can fail
-// a call, so a lease with the default Expiry is at risk if more than about 30 are idle.
-//
-// Avoid DisableAutoPipelining if the address can move. The adapter cannot close such a client's stale connections, so
-// it goes on opening one for each batch, and meets a stale one after every 1,000. Leases survive that, but calls there
-// read old data until one fails.
+// A stale connection in that pool fails one call, and the adapter then closes it with QUIT. A lease with the default
+// Expiry is therefore at risk if more than about 30 are idle. With DisableAutoPipelining, all of the application's
+// commands use the pool, so set BlockingPoolCleanup to a third of Expiry.
 //
 // With DisableRetry, a failover can look like a closed client, which ends waiting calls with ErrClosed.
 //
@@ -46,10 +43,6 @@
 //
 // # Options.MinReplicas on Redis Cluster
 //
-// Each acquisition, poll and extension then opens and closes a connection, because the client has no safe way to reuse
-// one. On loopback that makes locks four to five times slower, and on Linux each connection ties up a local port for a
-// minute. For more than about a hundred such calls a second, use go-redis.
-//
-// These calls do not follow redirects: just after a failover or a slot migration they fail with a temporary error,
-// until the client has reloaded its slot map.
+// The client has no safe way to send WAIT on a pooled connection of a cluster, so every acquisition fails with
+// ErrInvalid, and takes no lock. Give the locks a go-redis client.
 package valkeygo

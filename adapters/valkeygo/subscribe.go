@@ -14,8 +14,10 @@ import (
 // Subscribe implements [core.Subscriber]. It uses a dedicated connection, because Client.Receive would
 // reconnect silently.
 func (s *Scripter) Subscribe(ctx context.Context, channel string, ready func(), deliver func(message string)) error {
+	// The connection must never be released to the pool. The client would clean it up with commands of its own, and
+	// panic on one of its goroutines if the server refused them, as it does with BUSY or MISCONF.
 	conn, _ := s.client.Dedicate()
-	defer conn.Close() // instead of releasing it; see doAndClose
+	defer conn.Close()
 
 	// The client calls hooks on its own goroutine, which may still be running when the connection is closed.
 	var mu sync.Mutex

@@ -19,21 +19,14 @@ import (
 	"github.com/redlatch/redlatch/core"
 )
 
-// After a READONLY reply, the next drainCount connections are closed instead of being reused. Not every stale
-// connection can be recognized, so this is enough to replace nearly all of a default blocking pool.
-const drainCount = 1000
-
 // A Scripter runs scripts through a valkey-go client. It is safe for concurrent use.
 type Scripter struct {
 	client valkey.Client
 
-	// sharedIsStale means that a standalone client's shared connection has led to a replica, as it does once the
-	// address has moved to a new primary. The client never replaces that connection, and the adapter cannot, so
-	// all later calls use the blocking pool.
+	// sharedIsStale means that a standalone client has reached a replica, as it does once the address has moved
+	// to a new primary. The client never replaces its shared connection, and the adapter cannot, so all later calls
+	// use the blocking pool.
 	sharedIsStale atomic.Bool
-
-	// leftToDrain is how many more connections from the blocking pool are closed after their use, if it is positive.
-	leftToDrain atomic.Int64
 }
 
 var _ interface {
@@ -72,24 +65,29 @@ func (s *Scripter) Pipeline(ctx context.Context, calls []core.Call) ([]any, erro
 	if err := ctx.Err(); err != nil {
 		return nil, err
 	}
-	if s.sharedIsStale.Load() {
-		return s.decode(ctx, calls, s.doUnshared(ctx, s.commands(calls, blocking)))
-	}
 
-	results := s.client.DoMulti(context.WithoutCancel(ctx), s.commands(calls, shared)...)
-	if slices.ContainsFunc(results, isReadOnly) && s.client.Mode() == valkey.ClientModeStandalone {
-		s.sharedIsStale.Store(true)
+	sendCtx, mode := context.WithoutCancel(ctx), shared
+	if s.sharedIsStale.Load() {
+		sendCtx, mode = ctx, blocking
 	}
+	results := s.client.DoMulti(sendCtx, s.commands(calls, mode)...)
+	s.discardStaleConnection(ctx, results)
 	return s.decode(ctx, calls, results)
 }
 
 // PipelineAndWait implements [core.ReplicaWaiter]. It uses a connection of its own, since WAIT would block
-// every command on a shared one.
+// every command on a shared one. On Redis Cluster it sends nothing, and returns [core.ErrInvalid].
 func (s *Scripter) PipelineAndWait(
 	ctx context.Context, calls []core.Call, replicas int, timeout time.Duration,
 ) ([]any, int, error) {
+	if s.isCluster() { // the client would follow a redirect with the script alone, and leave WAIT on the first server
+		return nil, 0, fmt.Errorf("%w: Options.MinReplicas does not work with valkey-go on Redis Cluster; "+
+			"give the locks a go-redis client", core.ErrInvalid)
+	}
+
 	wait := s.client.B().Wait().Numreplicas(int64(replicas)).Timeout(timeout.Milliseconds()).Build()
-	results := s.doUnshared(ctx, append(s.commands(calls, blocking), wait))
+	results := s.client.DoMulti(ctx, append(s.commands(calls, blocking), wait)...)
+	s.discardStaleConnection(ctx, results)
 	replies, err := s.decode(ctx, calls, results)
 	if err != nil {
 		return nil, 0, err
@@ -101,34 +99,18 @@ func (s *Scripter) PipelineAndWait(
 	return replies, int(acknowledged), err
 }
 
-// doUnshared sends blocking commands on one connection that nothing else is using.
-func (s *Scripter) doUnshared(ctx context.Context, cmds []valkey.Completed) (results []valkey.ValkeyResult) {
-	switch {
-	case s.isCluster():
-		// DoMulti would follow a redirect with the script alone, and leave WAIT on the first server.
-		results = s.doAndClose(ctx, cmds)
-	case s.leftToDrain.Add(-1) >= 0:
-		// The pool may have connections to a former primary, which DoMulti would put back.
-		results = s.doAndClose(ctx, cmds)
-	default:
-		results = s.client.DoMulti(ctx, cmds...)
+// discardStaleConnection stops using the connection that has returned results, if it leads to a replica. Clients of
+// Sentinel and Redis Cluster do that by themselves.
+func (s *Scripter) discardStaleConnection(ctx context.Context, results []valkey.ValkeyResult) {
+	if !slices.ContainsFunc(results, isReadOnly) || s.client.Mode() != valkey.ClientModeStandalone {
+		return
 	}
+	s.sharedIsStale.Store(true)
 
-	if slices.ContainsFunc(results, isReadOnly) {
-		s.leftToDrain.Store(drainCount)
-	}
-	return results
-}
-
-// doAndClose sends cmds on a dedicated connection, and closes it. Except on a cluster, the client ignores ctx until it
-// has that connection.
-//
-// A dedicated connection must never be released to the pool. The client would clean it up with commands of its own,
-// and panic on one of its goroutines if the server refused them, as it does with BUSY or MISCONF.
-func (s *Scripter) doAndClose(ctx context.Context, cmds []valkey.Completed) []valkey.ValkeyResult {
-	conn, _ := s.client.Dedicate()
-	defer conn.Close()
-	return conn.DoMulti(ctx, cmds...)
+	// With DisableAutoPipelining, even a call in the shared mode has used the pool. The client cannot close a given
+	// connection there, but it reuses the last one first. QUIT makes the server close that one, and the PING then fails,
+	// which makes the client drop it. If another call gets in between, the stale connection stays until its next READONLY.
+	s.client.DoMulti(ctx, s.client.B().Arbitrary("QUIT").Blocking(), s.client.B().Ping().Build())
 }
 
 // isReadOnly reports whether result is a replica's refusal to write. Redis 6 wraps it in a script error.
@@ -184,9 +166,6 @@ func (s *Scripter) errorReply(result valkey.ValkeyResult, err error) error {
 	switch {
 	case strings.HasPrefix(text, "NOSCRIPT "):
 		return fmt.Errorf("%w: %w", core.ErrNoScript, err)
-	case strings.HasPrefix(text, "MOVED ") && s.isCluster():
-		// A dedicated connection does not follow redirects, but makes the client reload its slot map.
-		return fmt.Errorf("TRYAGAIN the client's slot map is out of date: %w", err)
 	case strings.HasPrefix(text, "ERR "):
 		return fmt.Errorf("ERR %w", err) // the client removes this code
 	default:

@@ -117,38 +117,27 @@ func TestMinReplicasWaitsOnShardThatHasLock(t *testing.T) {
 	const broken, healthy = 0, 1
 	breakReplication(t, cluster.replicas[broken])
 
-	providers := make([]*redlatch.Provider, len(clusterClients))
-	for i, c := range clusterClients {
-		providers[i] = c.connect(t, withMinReplicas(1), cluster.endpoint())
-		t.Run(c.name, func(t *testing.T) {
-			for n := range 10 {
-				for shard := healthy; shard < len(shardTags); shard++ {
-					lock := providers[i].Mutex(fmt.Sprint(shardTags[shard], c.name, n))
-					mustRelease(t, mustLock(t, redlatch.WaitForReady(lock)))
-				}
-			}
-			for n := range 3 {
-				mustFailTemporarily(t, providers[i].Mutex(fmt.Sprint(shardTags[broken], c.name, n)), "NOREPLICAS")
-			}
-		})
+	p := goRedisClient.connect(t, withMinReplicas(1), cluster.endpoint())
+	for n := range 10 {
+		for shard := healthy; shard < len(shardTags); shard++ {
+			mustRelease(t, mustLock(t, redlatch.WaitForReady(p.Mutex(fmt.Sprint(shardTags[shard], n)))))
+		}
+	}
+	for n := range 3 {
+		mustFailTemporarily(t, p.Mutex(fmt.Sprint(shardTags[broken], n)), "NOREPLICAS")
 	}
 
-	// The clients still send to the healthy shard, and are redirected. Its replica's answer must not count.
+	// The client still sends to the healthy shard, and is redirected. Its replica's answer must not count.
 	m := cluster.beginMigration(t, shardTags[healthy], healthy, broken)
 	m.moveKeys(t)
 	m.finish(t)
-	for i, c := range clusterClients {
-		t.Run(c.name+" after a redirect", func(t *testing.T) {
-			lock := providers[i].Mutex(shardTags[healthy] + c.name)
-			eventually(t, "the client waits on the new shard", func() bool {
-				_, err := lock.TryLock(t.Context())
-				if !isTemporary(err) {
-					t.Fatalf("got error %v, want a temporary failure", err)
-				}
-				return mentions(err, "NOREPLICAS")
-			})
-		})
-	}
+	eventually(t, "the client waits on the new shard", func() bool {
+		_, err := p.Mutex(shardTags[healthy]).TryLock(t.Context())
+		if !isTemporary(err) {
+			t.Fatalf("got error %v, want a temporary failure", err)
+		}
+		return mentions(err, "NOREPLICAS")
+	})
 }
 
 func TestMinReplicasPreventsDoubleGrantsInPlannedFailover(t *testing.T) {
