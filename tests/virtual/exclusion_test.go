@@ -167,7 +167,7 @@ func TestExpiredMemberIsNotExtended(t *testing.T) {
 	runKinds(t, []kind{writer, reader, permit}, func(w *world, k kind) {
 		lease := w.lock(k.lock(w.newProcess()))
 		n := w.nodes[0]
-		n.do("ZADD", k.holdersKey, "1", n.holders(k)[0])
+		n.storeExpired(k, n.holders(k)[0])
 
 		time.Sleep(cadence + fewRoundTrips)
 		w.wantEnded(lease, redlatch.ErrLost)

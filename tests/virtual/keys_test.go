@@ -173,6 +173,30 @@ func TestApplicationsKeyWithoutATTLSurvives(t *testing.T) {
 	}
 }
 
+func TestSemaphoreLeavesASetWithLowScoresAlone(t *testing.T) {
+	for name, score := range map[string]string{"a count": "12", "negative": "-1", "a time in seconds": "4000000000"} {
+		runNamed(t, name, 1, func(w *world) {
+			n, p := w.nodes[0], w.newProcess()
+			n.do("ZADD", "m", score, "job", "9000000000000", "high")
+			n.do("PEXPIRE", "m", "60000")
+			expiresAt := time.Now().Add(time.Minute)
+			read := func() string { return fmt.Sprint(n.do("ZRANGE", "m", "0", "-1", "WITHSCORES")) }
+			before := read()
+
+			_, err := redlatch.WaitForReady(p.permits(1, 3)).Lock(w.ctx)
+			w.wantError(err, errNode)
+			w.wantMessage(err, "WRONGTYPE", "not a time in milliseconds", "KeyPrefix")
+			wantEqual(w, "the keys", fmt.Sprint(n.lockKeys()), "[m]")
+
+			w.useLocksInEveryWay(p, "job")
+			p.inject("acquire", always, breakAfterRunning) // so that a release follows each attempt
+			w.useLocksInEveryWay(p, "job")
+			wantEqual(w, "the value", read(), before)
+			wantBetween(w, "the TTL", n.ttl("m"), time.Until(expiresAt)-ms, time.Until(expiresAt)+ms)
+		})
+	}
+}
+
 // useLocksInEveryWay calls every operation of every kind of lock, whatever their outcomes. It passes id as the holder
 // and the owner.
 func (w *world) useLocksInEveryWay(p *process, id string) {

@@ -274,7 +274,7 @@ func TestGrantThatArrivesAfterASuspensionDoesNotKeepItsSlot(t *testing.T) {
 		call := w.wait(redlatch.WaitForReady(p.permits(1, 2)))
 
 		p.machine.Step(time.Hour)
-		n.do("ZADD", permit.holdersKey, "1", n.holders(permit)[0])
+		n.storeExpired(permit, n.holders(permit)[0])
 		successor := w.lock(other.permits(1, 2))
 
 		lease := call.granted(time.Second)

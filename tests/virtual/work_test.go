@@ -29,6 +29,11 @@ func (n *node) storeMembers(key string, count int, member func(i int) (score int
 	n.do("PEXPIRE", key, "60000")
 }
 
+// storeExpired adds a member that has just expired to a shared lock's holders, or makes an existing one expire.
+func (n *node) storeExpired(k kind, member string) {
+	n.do("ZADD", k.holdersKey, strconv.FormatInt(n.Clock.Now().UnixMilli()-1, 10), member)
+}
+
 // storeHolders adds count readers or holders of one permit, which belong to no process and expire after ttl.
 func (n *node) storeHolders(k kind, count int, ttl time.Duration) {
 	expiresAt := n.Clock.Now().Add(ttl).UnixMilli()
@@ -107,7 +112,8 @@ func TestExpiredHoldersAreRemovedBeforeOthersTakeTheirPlace(t *testing.T) {
 		wantBetween(w, "stored permits", len(w.nodes[0].holders(permit)), 51, 100)
 	})
 	runNamed(t, "a holder that lacks one of its permits", 1, func(w *world) {
-		w.nodes[0].do("ZADD", permit.holdersKey, "1", "expired", "1", "#3:expired")
+		w.nodes[0].storeExpired(permit, "expired")
+		w.nodes[0].storeExpired(permit, "#3:expired")
 		w.nodes[0].do("PEXPIRE", permit.holdersKey, "60000")
 		w.tryLock(w.newProcess().permit())
 		wantEqual(w, "stored permits", len(w.nodes[0].holders(permit)), 1)
