@@ -3,10 +3,12 @@
 package owned_test
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -254,5 +256,57 @@ func TestForceReleaseSparesAnOrdinaryMutex(t *testing.T) {
 		want.NoError(t, err)
 		wantRecord(t, record, alicesRecord)
 		want.Equal(t, "removals", nodes[0].Count("remove"), 1)
+	})
+}
+
+// The third node gets through 128 calls a second, and 200 arrive. Their contexts never end.
+func TestCallsDoNotPileUpBehindOneNode(t *testing.T) {
+	const roundTrip, interval = 2 * time.Second, 5 * ms
+	get := func(l *owned.Lock) error { _, err := l.Get(context.Background()); return err }
+	release := func(l *owned.Lock) error { return l.Release(context.Background(), "alice") }
+
+	for name, tt := range map[string]struct {
+		call        func(*owned.Lock) error
+		reply       fake.Handler
+		load, drain time.Duration // for how long calls arrive, and how much longer the node may get them
+	}{
+		"reads, slow node":       {get, heldByAlice, 30 * time.Second, 0},
+		"releases, failing node": {release, fake.Error("ERR Connection timed out"), 30 * time.Second, 3 * time.Second},
+		"releases, slow node":    {release, heldByAlice, 2 * time.Minute, tuning.MaxNodeLag},
+	} {
+		fake.Subtest(t, name, func(t *testing.T) {
+			lock, nodes := newLock(t, heldByAlice, heldByAlice, fake.After(roundTrip, tt.reply))
+			nodes[2].On("remove", fake.After(roundTrip, tt.reply))
+
+			var callers sync.WaitGroup
+			for ; fake.Now() < tt.load; time.Sleep(interval) {
+				callers.Go(func() { want.NoError(t, tt.call(lock)) })
+			}
+			callers.Wait()
+			fake.Sleep(tt.drain + roundTrip)
+			received := nodes[2].Count("read") + nodes[2].Count("remove")
+			fake.Sleep(time.Hour)
+			want.Equal(t, "calls that came later", nodes[2].Count("read")+nodes[2].Count("remove")-received, 0)
+			want.Equal(t, "some calls were dropped", nodes[2].Count("read") < nodes[0].Count("read"), true)
+		})
+	}
+}
+
+func TestDistantNodeGetsEveryReleaseOfABurst(t *testing.T) {
+	fake.Run(t, func(t *testing.T) {
+		const releases = 8000
+		lock, nodes := newLock(t, heldByAlice, heldByAlice, fake.After(200*ms, heldByAlice))
+		nodes[2].On("remove", fake.After(200*ms, fake.OK))
+
+		var callers sync.WaitGroup
+		for range releases {
+			callers.Go(func() { want.NoError(t, lock.Release(t.Context(), "alice")) })
+		}
+		callers.Wait()
+		fake.Sleep(4 * time.Second) // more than Timeout
+		want.Equal(t, "some releases are still queued", nodes[2].Count("remove") < releases, true)
+
+		fake.Sleep(time.Hour)
+		want.Equal(t, "all have arrived", nodes[2].Count("remove") >= releases, true)
 	})
 }

@@ -27,6 +27,7 @@ type RunRequest struct {
 	Args      []string
 	NodeArgs  []string // if not nil, one more argument for each node, by index
 	Replicate bool     // the script's write is subject to Options.MinReplicas
+	ReadOnly  bool     // the script changes nothing, so no node needs it once Run has returned
 
 	// HeldKeysOnly passes only the keys that exist while the lock is held, so that the call works while Redis Cluster
 	// is migrating them. The script then cannot use the queue.
@@ -46,8 +47,10 @@ func (req *RunRequest) isSatisfiedBy(results []Result) bool {
 // index. The script gets the lock's keys.
 //
 // Run returns once all nodes have responded, or shortly after a majority has replied conclusively. If no
-// majority replies, the error wraps the [core.NodeError] of each node that failed. [Engine.Close] waits for the
-// slower nodes.
+// majority replies, the error wraps the [core.NodeError] of each node that failed.
+//
+// The slower nodes still get a script that writes, and [Engine.Close] waits for them. But a call that is queued for one
+// of them is dropped if ctx ends, or if the node is failing or too far behind; see dropIfStuck.
 func (r *Resource) Run(ctx context.Context, req RunRequest) ([]Result, error) {
 	if err := r.beginCall(ctx); err != nil {
 		return nil, r.Wrap(err)
@@ -62,11 +65,19 @@ func (r *Resource) Run(ctx context.Context, req RunRequest) ([]Result, error) {
 	start := time.Now()
 	responses := make(chan nodeResult, len(r.nodes))
 	for _, n := range r.nodes {
-		c := &transport.Call{Ctx: ctx, Script: req.Script, Keys: keys, Args: req.Args, Replicate: req.Replicate}
+		callCtx, cancel := context.WithCancel(ctx)
+		if req.ReadOnly {
+			defer cancel()
+		} else {
+			defer n.dropIfStuck(callCtx, cancel, start.Add(tuning.MaxNodeLag))
+		}
+
+		c := &transport.Call{Ctx: callCtx, Script: req.Script, Keys: keys, Args: req.Args, Replicate: req.Replicate}
 		if req.NodeArgs != nil {
 			c.Args = append(slices.Clip(c.Args), req.NodeArgs[n.index])
 		}
 		c.Done = func(res transport.Result) {
+			cancel()
 			responses <- nodeResult{n.index, n.export(res)}
 			r.engine.backgroundWork.done()
 		}
@@ -93,6 +104,21 @@ func (r *Resource) Run(ctx context.Context, req RunRequest) ([]Result, error) {
 	default:
 		return nil, r.Wrap(failure.Join(failures...))
 	}
+}
+
+// dropIfStuck keeps calls from piling up in the node's queue after Run has returned, since the caller's context may
+// never end. It checks once per Timeout until the call is done, and cancels it if the node is failing or keepUntil has
+// passed. A node that is only working through a burst keeps its calls, because one of them may be a release.
+func (n *node) dropIfStuck(callCtx context.Context, cancel context.CancelFunc, keepUntil time.Time) {
+	if callCtx.Err() != nil {
+		return
+	}
+	time.AfterFunc(n.engine.opts.Timeout, func() {
+		if n.LatestFailure() != nil || time.Now().After(keepUntil) {
+			cancel()
+		}
+		n.dropIfStuck(callCtx, cancel, keepUntil)
+	})
 }
 
 type nodeResult struct {

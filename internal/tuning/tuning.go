@@ -60,6 +60,10 @@ const (
 	MaxSpeculativeReleases = 4 * MaxBatchSize * MaxBatchesInFlight
 	MaxSpeculativeFailures = MaxBatchSize
 
+	// MaxNodeLag is how long a call that a majority has answered stays queued for a node that works, but has fallen
+	// behind. Even 200 ms away and without pipelines, a node gets through a burst of 30,000 calls in that time.
+	MaxNodeLag = time.Minute
+
 	// MaxMessagesPerScript bounds the messages to holders that one script publishes, because the server
 	// does nothing else meanwhile. They take about a millisecond.
 	MaxMessagesPerScript = 1000
