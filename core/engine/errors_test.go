@@ -70,6 +70,12 @@ func TestErrorsOfLock(t *testing.T) {
 				"; use another name, or set Options.KeyPrefix)",
 			nil, observe.Outage,
 		},
+		"no password": {
+			fake.Error("ERR Protocol error: unauthenticated multibulk length"), time.Minute,
+			node0 + "ERR Protocol error: unauthenticated multibulk length " +
+				"(the server requires a password, and the client has not sent one)",
+			nil, observe.Outage,
+		},
 		"denied": {
 			fake.Error("NOPERM denied" + location), time.Minute,
 			node0 + "NOPERM denied (the call needs the commands EVAL, EVALSHA and the keys " + keys +

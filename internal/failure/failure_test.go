@@ -26,6 +26,9 @@ func TestErrorRepliesAreClassified(t *testing.T) {
 		"BUSY Redis is busy running a script.":                failure.Transient,
 		"ERR max number of clients + cluster connections":     failure.Transient,
 		"ERR Unable to execute command 'exists' in script":    failure.Transient,
+		"ERR IAM Authentication service is not available":     failure.Transient,
+		"IAM Authentication service is not available":         failure.Transient, // from rueidis
+		"ERR Exceeded limit of IAM Authentication requests":   failure.Transient,
 		"ERR Invalid argument":                                failure.Transient, // from twemproxy
 		"ERR Connection refused":                              failure.Transient, // from a proxy
 		"BUSYKEY Target key name already exists.":             failure.Permanent, // only starts like BUSY

@@ -29,6 +29,9 @@ var Rules = []Rule{
 	{Prefix: "OOM", Class: Transient},
 	{Prefix: "NOREPLICAS", Class: Transient},
 	{Prefix: "ERR max number of clients", Class: Transient},
+	{Prefix: "ERR IAM Authentication service", Class: Transient},
+	{Prefix: "IAM Authentication service", Class: Transient}, // rueidis removes the code during a handshake
+	{Prefix: "ERR Exceeded limit of IAM", Class: Transient},
 	{Prefix: "UNBLOCKED", Class: Transient},
 	{Prefix: "ERR WAIT cannot be used with", Class: Transient},
 	{Prefix: "NOGOODSLAVE", Class: Transient},

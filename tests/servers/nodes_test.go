@@ -106,7 +106,7 @@ func TestMissingPasswordIsAPermanentFailure(t *testing.T) {
 
 		ctx := testContext(t)
 		_, err := redlatch.WaitForReady(p.Mutex("job")).Lock(ctx)
-		isAboutPassword := mentions(err, "NOAUTH") || mentions(err, "unauthenticated")
+		isAboutPassword := mentions(err, "NOAUTH") || mentions(err, "requires a password")
 		if !isAboutPassword || ctx.Err() != nil || isTemporary(err) {
 			t.Errorf("got error %v, want a permanent failure about the password at once", err)
 		}
