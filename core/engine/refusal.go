@@ -79,23 +79,29 @@ func (e refusal) describe() string {
 }
 
 func (e refusal) describeHolder() string {
+	const (
+		forAnother     = " for another %v"
+		unlessExtended = " (expires in %v, unless it is extended)"
+		unlessRenewed  = " (expires in %v, unless it is renewed)"
+	)
+
 	if id, ok := strings.CutPrefix(e.name, "reserved:"); ok {
 		return fmt.Sprintf("reserved for %s, whose turn has come", e.clientOf(id))
 	}
 	if id, ok := strings.CutPrefix(e.name, "revoked:"); ok {
-		return fmt.Sprintf("revoked from %s, but still locked%s", e.clientOf(id), e.timeLeft())
+		return fmt.Sprintf("revoked from %s, but still locked%s", e.clientOf(id), e.timeLeft(forAnother))
 	}
 	if id, ok := strings.CutPrefix(e.name, "released:"); ok {
-		return fmt.Sprintf("released by %s, but locked%s (minimum hold time)", e.clientOf(id), e.timeLeft())
+		return fmt.Sprintf("released by %s, but locked%s (minimum hold time)", e.clientOf(id), e.timeLeft(forAnother))
 	}
 
 	switch parts, _ := ids.Parse(e.name); parts.Mode {
 	case "read":
-		return "held for reading by " + e.clientOf(e.name) + e.timeLeft()
+		return "held for reading by " + e.clientOf(e.name) + e.timeLeft(unlessExtended)
 	case "owned": // the process that acquired it may be long gone
-		return fmt.Sprintf("held as an owned lock%s, acquired by %s", e.timeLeft(), e.clientOf(e.name))
+		return "held as an owned lock, acquired by " + e.clientOf(e.name) + e.timeLeft(unlessRenewed)
 	default:
-		return "held by " + e.clientOf(e.name) + e.timeLeft()
+		return "held by " + e.clientOf(e.name) + e.timeLeft(unlessExtended)
 	}
 }
 
@@ -118,9 +124,9 @@ func (e refusal) clientOf(id string) string {
 	}
 }
 
-// timeLeft returns a phrase such as " for another 22s", or "" if the obstacle does not expire or the reply is too old
+// timeLeft formats the time until the obstacle expires. It returns "" if it never does, or if the reply is too old
 // to tell.
-func (o obstacle) timeLeft() string {
+func (o obstacle) timeLeft(format string) string {
 	left := time.Until(o.expires).Round(time.Millisecond)
 	if left <= 0 {
 		return ""
@@ -128,5 +134,5 @@ func (o obstacle) timeLeft() string {
 	if left > time.Second {
 		left = left.Round(time.Second)
 	}
-	return " for another " + left.String()
+	return fmt.Sprintf(format, left)
 }

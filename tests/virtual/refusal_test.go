@@ -40,13 +40,21 @@ func TestRefusalNamesTheHolderAndItsTimeLeft(t *testing.T) {
 	runAllKinds(t, func(w *world, k kind) {
 		holder, other := w.newLabeledProcess("web-1/4711"), w.newProcess()
 		w.lock(k.lock(holder))
-		w.wantRefusal(k.rival(holder), k.heldBy()+" this process for another 30s")
+		w.wantRefusal(k.rival(holder), k.heldBy()+" this process (expires in 30s, unless it is extended)")
 
 		holder.kill()
 		time.Sleep(8 * time.Second)
 		w.wantBusy(k.rival(other))
 		wantEqual(w, "calls per node", other.conns[0].calls(anyScript)-other.conns[0].calls("mark"), 1)
-		w.wantRefusal(k.rival(other), k.heldBy()+` "web-1/4711" for another 22s`)
+		w.wantRefusal(k.rival(other), k.heldBy()+` "web-1/4711" (expires in 22s, unless it is extended)`)
+	})
+}
+
+func TestRefusalSaysThatAnOwnedLockMayBeRenewed(t *testing.T) {
+	run(t, 1, func(w *world) {
+		w.own(w.newLabeledProcess("runner"), "alice", time.Minute)
+		w.wantRefusal(w.newProcess().mutex(),
+			`held as an owned lock, acquired by "runner" (expires in 1m0s, unless it is renewed)`)
 	})
 }
 
@@ -55,7 +63,7 @@ func TestRefusalCountsTheTimeLeftFromWhenLockReturns(t *testing.T) {
 		w.nodes[0].storeForeignHolder(mutex, expiry)
 		_, err := w.newProcessWith(rarelyPolls).mutex().Lock(w.withTimeout(20 * time.Second))
 		time.Sleep(5 * time.Second)
-		w.wantMessage(err, "deadline exceeded after 20s: held by another library for another 10s")
+		w.wantMessage(err, "deadline exceeded after 20s: held by another library (expires in 10s,")
 	})
 }
 
@@ -91,7 +99,8 @@ func TestRefusalNamesTheFirstWaiterIfThereIsRoom(t *testing.T) {
 		w.lock(w.newLabeledProcess("web").permits(2, 3))
 		w.wait(w.newLabeledProcess("first").permits(3, 3))
 		w.wantRefusal(w.newProcess().permits(1, 3), want)
-		w.wantRefusal(w.newProcess().permits(2, 3), `too few permits are free; some are held by "web" for another 30s`)
+		w.wantRefusal(w.newProcess().permits(2, 3),
+			`too few permits are free; some are held by "web" (expires in 30s, unless it is extended)`)
 	})
 }
 
