@@ -133,7 +133,7 @@ func TestTokenRetentionFlagReachesServer(t *testing.T) {
 func (sh *shell) exercise() {
 	sh.t.Helper()
 	var holders []*process
-	for i, flags := range []string{"", "-x", "-s", "-c2"} {
+	for i, flags := range []string{"", "--write", "--read", "-c2"} {
 		holders = append(holders, sh.hold(fmt.Sprint("--label web --expiry 15s ", flags, " lock-", i)))
 	}
 	sh.run(`redlatch lock owned --owner build-1 --ttl 1h`).expect(0)
@@ -293,7 +293,7 @@ func TestInvalidUsageIsExplained(t *testing.T) {
 func TestReservedNameIsInvalidUsage(t *testing.T) {
 	sh := newShell(t, 1).withEnv("REDLATCH_OWNER=me")
 	for _, command := range []string{
-		`run $1 -- true`, `run -s $1 -- true`, `run -c 2 $1 -- true`,
+		`run $1 -- true`, `run --read $1 -- true`, `run -c 2 $1 -- true`,
 		`lock $1 --ttl 1h`, `lock $1 --ttl 1h --wait 1h`, `renew $1 --ttl 1h`, `unlock $1`, `unlock $1 --force`,
 		`show $1`, `show $1 --type semaphore`, `watch $1`, `ask $1`, `revoke $1 --holder web`,
 		`ls --prefix $1`, `doctor --prefix $1`,

@@ -27,8 +27,8 @@ func (sh *shell) setKey(name, value string, ttl time.Duration) {
 func TestShowAndListDescribeEachTypeOfLock(t *testing.T) {
 	for _, tt := range []struct{ flags, lockType, status, detail string }{
 		{"", "mutex", "held by web", "token"},
-		{"-x", "rw", "held by web", "token"},
-		{"-s", "rw", "held by 1 reader: web", "unless it is extended"},
+		{"--write", "rw", "held by web", "token"},
+		{"--read", "rw", "held by 1 reader: web", "unless it is extended"},
 		{"-c3", "semaphore", "using 1 of 3 permits: web", "slot 0"},
 	} {
 		t.Run(tt.lockType+tt.flags, func(t *testing.T) {
@@ -267,8 +267,8 @@ func TestRevokeNowFreesLockAtOnce(t *testing.T) {
 
 func TestRevokeNeedsUnambiguousHolder(t *testing.T) {
 	sh := newShell(t, 1)
-	sh.hold("--label web -s catalog")
-	sh.hold("--label web -s catalog")
+	sh.hold("--label web --read catalog")
+	sh.hold("--label web --read catalog")
 	r := sh.run(`redlatch revoke catalog --holder web`).expect(64, `"web" matches 2 holders`)
 
 	words := strings.Fields(r.stderr)

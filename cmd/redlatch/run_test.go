@@ -48,9 +48,12 @@ func TestRunTellsCommandAboutLock(t *testing.T) {
 
 func TestRunAcquiresEachTypeOfLock(t *testing.T) {
 	sh := newShell(t, 3)
-	sh.hold("-s catalog")
-	sh.run(`redlatch run -n -s catalog -- true`).expect(0)
-	sh.run(`redlatch run -n -x catalog -- true`).expect(75)
+	sh.hold("--read catalog")
+	sh.run(`redlatch run -n --read catalog -- true`).expect(0)
+	sh.run(`redlatch run -n --write catalog -- true`).expect(75)
+	for _, flockFlag := range []string{"-s", "-x", "--shared", "--exclusive"} { // they would not exclude a plain run
+		sh.run(`redlatch run $1 catalog -- true`, flockFlag).expect(64, "unknown")
+	}
 
 	sh.hold("-c 2 pool")
 	sh.hold("-c 2 pool")
@@ -184,10 +187,10 @@ func TestNestedRunDetectsDeadlock(t *testing.T) {
 		deadlocks    bool
 	}{
 		{"", "", true},
-		{"-x", "-s", true},
-		{"-s", "-x", true},
-		{"-s", "-s", false},
-		{"", "-x", false}, // these are different locks
+		{"--write", "--read", true},
+		{"--read", "--write", true},
+		{"--read", "--read", false},
+		{"", "--write", false}, // these are different locks
 		{"-c1", "-c1", true},
 		{"-c2", "-c2", false},
 	} {

@@ -12,11 +12,14 @@ import (
 	"github.com/redlatch/redlatch/cmd/redlatch/internal/doctor"
 )
 
-const doctorHelp = `Check that the nodes are set up for locks, and whether each type of lock works right now.
+const doctorHelp = `Check that the nodes are set up for locks, and whether each type of lock works
+right now.
 
-Give it the same --prefix, --restart-guard and --min-replicas as your programs. It examines every node and every
-shard of a cluster, and acquires a mutex and a semaphore of its own. Semaphores belong on the first node, so it
-also scans the other nodes for them. Finding one there means that a client lists the nodes in a different order.
+Give it the same --prefix, --restart-guard and --min-replicas as your programs.
+It examines every node and every shard of a cluster, and acquires a mutex and a
+semaphore of its own. Semaphores belong on the first node, so it also scans the
+other nodes for them. Finding one there means that a client lists the nodes in a
+different order.
 
 Exit codes:
 

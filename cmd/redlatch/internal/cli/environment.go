@@ -44,8 +44,8 @@ func (s *session) lockRequestOf(j *job) lockRequest {
 	}
 	slices.Sort(addrs)
 
-	digest := sha256.Sum256(fmt.Appendf(nil, "%q %q %t", addrs, s.options.KeyPrefix+j.name, j.shared || j.exclusive))
-	return lockRequest{digest: fmt.Sprintf("%x", digest[:8]), isReader: j.shared, permits: max(j.permits, 1)}
+	digest := sha256.Sum256(fmt.Appendf(nil, "%q %q %t", addrs, s.options.KeyPrefix+j.name, j.read || j.write))
+	return lockRequest{digest: fmt.Sprintf("%x", digest[:8]), isReader: j.read, permits: max(j.permits, 1)}
 }
 
 // wouldDeadlock reports whether the enclosing calls leave no room in the lock.

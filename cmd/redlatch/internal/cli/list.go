@@ -20,10 +20,12 @@ import (
 
 const listHelp = `List the locks that have holders or waiters.
 
-In PATTERN, an asterisk matches any text and a question mark matches one character. Quote it for the shell.
+In PATTERN, an asterisk matches any text and a question mark matches one
+character. Quote it for the shell.
 
-This iterates over all keys of all servers with SCAN. A lock that is used only through another library, such as
-redsync, is not listed, but redlatch show can describe it if you know its name.`
+This iterates over all keys of all servers with SCAN. A lock that is used only
+through another library, such as redsync, is not listed, but redlatch show can
+describe it if you know its name.`
 
 func (a *app) listCommand() *cobra.Command {
 	return &cobra.Command{

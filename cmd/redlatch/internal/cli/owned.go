@@ -14,12 +14,14 @@ import (
 
 const lockHelp = `Acquire a lock on behalf of an owner, and exit.
 
-This is an owned lock: it belongs to the owner rather than to a process, so a later step of a CI pipeline can renew
-or unlock it. Nothing extends it, and nothing stops the owner's work when the TTL ends. While it is held, neither
+This is an owned lock: it belongs to the owner rather than to a process, so a
+later step of a CI pipeline can renew or unlock it. Nothing extends it, and
+nothing stops the owner's work when the TTL ends. While it is held, neither
 redlatch run nor any other program can acquire the mutex with the same name.
 
-By default it does not wait. With --wait, it joins the same queue as redlatch run, and also waits for nodes that
-are down. It never waits for a lock that this owner holds.
+By default it does not wait. With --wait, it joins the same queue as redlatch
+run, and also waits for nodes that are down. It never waits for a lock that this
+owner holds.
 
 Exit codes:
 
@@ -32,7 +34,8 @@ const lockExamples = `  export REDLATCH_OWNER=pipeline-4711
   redlatch renew deploy/prod --ttl 30m
   redlatch unlock deploy/prod`
 
-const renewHelp = `Set the remaining TTL of an owned lock, which may be longer or shorter than before.
+const renewHelp = `Set the remaining TTL of an owned lock, which may be longer or shorter than
+before.
 
 It never acquires the lock.
 
@@ -44,8 +47,8 @@ Exit codes:
 
 const unlockHelp = `Release an owned lock.
 
-With --force, it releases the lock whoever owns it. It still fails if a running process holds the mutex with that
-name; use revoke for that.
+With --force, it releases the lock whoever owns it. It still fails if a running
+process holds the mutex with that name; use revoke for that.
 
 Exit codes:
 

@@ -14,21 +14,24 @@ import (
 
 const askHelp = `Ask the holders of a lock to release it.
 
-The request reaches programs that use Lease.ReleaseRequested, and commands that were started with
-"redlatch run --ask-signal". They are free to ignore it, and exit code 0 does not mean that any holder was listening.
-The exit code is 1 if there is no process to ask, for example because the lock is free, is an owned lock, or is held
-through another library.`
+The request reaches programs that use Lease.ReleaseRequested, and commands that
+were started with "redlatch run --ask-signal". They are free to ignore it, and
+exit code 0 does not mean that any holder was listening. The exit code is 1 if
+there is no process to ask, for example because the lock is free, is an owned
+lock, or is held through another library.`
 
 const revokeHelp = `Take a lock away from its holder.
 
-The holder can no longer extend the lock, and finds out when it next tries to. A "redlatch run" command, or a
-program that uses Lease.ReleaseRequested, finds out at once. Others get the lock when the holder releases it or
-when it expires, so revoking does not create a second holder.
+The holder can no longer extend the lock, and finds out when it next tries to. A
+"redlatch run" command, or a program that uses Lease.ReleaseRequested, finds out
+at once. Others get the lock when the holder releases it or when it expires, so
+revoking does not create a second holder.
 
-With --now the lock is free at once. The next holder may then start while the revoked one is still working.
+With --now the lock is free at once. The next holder may then start while the
+revoked one is still working.
 
---holder is required. If you omit it, nothing is revoked, and the error lists the holders to choose from. The exit
-code is 1 if the lock has no holder.`
+--holder is required. If you omit it, nothing is revoked, and the error lists
+the holders to choose from. The exit code is 1 if the lock has no holder.`
 
 func (a *app) askCommand() *cobra.Command {
 	cmd := &cobra.Command{

@@ -8,6 +8,7 @@ import (
 	"os"
 	"runtime"
 	"runtime/debug"
+	"strings"
 	"syscall"
 	"time"
 
@@ -19,10 +20,12 @@ import (
 
 const rootHelp = `Run commands under distributed locks on Redis, and inspect and revoke locks.
 
-A node is one independent Redis deployment. The nodes come from --node, or else from the variable REDLATCH_NODES
-(separated by spaces or commas), or else from the file /etc/redlatch/nodes (one per line; REDLATCH_NODES_FILE
-names another file). All clients must list the same nodes in the same order, because semaphores use only the first.
-Keep passwords in the file, because other users can see a program's arguments. A node has one of these forms:
+A node is one independent Redis deployment. The nodes come from --node, or else
+from the variable REDLATCH_NODES (separated by spaces or commas), or else from
+the file /etc/redlatch/nodes (one per line; REDLATCH_NODES_FILE names another
+file). All clients must list the same nodes in the same order, because
+semaphores use only the first. Keep passwords in the file, because other users
+can see a program's arguments. A node has one of these forms:
 
     host:6379
     redis://user:password@host:6379/0
@@ -31,8 +34,8 @@ Keep passwords in the file, because other users can see a program's arguments. A
     redis+sentinel://host:26379?master_name=main&addr=host2:26379
     redis+cluster://host:6379?addr=host2:6379
 
-Durations look like 500ms or 1m30s, and a plain number means seconds. Each command's help lists its own exit
-codes, and these are shared:
+Durations look like 500ms or 1m30s, and a plain number means seconds. Each
+command's help lists its own exit codes, and these are shared:
 
     64  invalid usage or configuration
     69  too many nodes failed
@@ -86,6 +89,8 @@ func (a *app) rootCommand() *cobra.Command {
 		SilenceErrors:     true,
 		PersistentPreRunE: func(cmd *cobra.Command, _ []string) error { return applyEnvironment(cmd.Flags()) },
 	}
+
+	cmd.SetUsageTemplate(strings.ReplaceAll(cmd.UsageTemplate(), ".FlagUsages", ".FlagUsagesWrapped 80"))
 
 	flags, opts := cmd.PersistentFlags(), &a.options
 	flags.StringArrayVarP(&a.nodeURLs, "node", "N", nil, "`URL` of a node; repeat the flag for each node")

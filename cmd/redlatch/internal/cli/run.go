@@ -20,16 +20,19 @@ import (
 
 const runHelp = `Run a command while holding a lock, and exit with the command's exit code.
 
-The lock is a mutex unless you pass --shared, --exclusive or --concurrency. A reader-writer lock is separate from
-the mutex with the same name, so --shared and --exclusive do not keep out a command that holds the mutex.
+The lock is a mutex unless you pass --read, --write or --concurrency. A
+reader-writer lock is separate from the mutex with the same name, so --read and
+--write do not keep out a command that holds the mutex.
 
-If the lock cannot be extended, because the nodes are down or redlatch was suspended or killed, a separate guardian
-process sends SIGTERM to the command and its descendants, and then SIGKILL before anyone else can acquire the lock.
-Processes that the command leaves running are terminated too. docs/cli.md lists the cases in which a process can
-escape this.
+If the lock cannot be extended, because the nodes are down or redlatch was
+suspended or killed, a separate guardian process sends SIGTERM to the command
+and its descendants, and then SIGKILL before anyone else can acquire the lock.
+Processes that the command leaves running are terminated too. docs/cli.md lists
+the cases in which a process can escape this.
 
-The command's environment has REDLATCH_LOCK (the name), REDLATCH_TOKEN (the fencing token, or 0 for a reader) and
-REDLATCH_SLOT (the slot in a semaphore, or -1). These exit codes come from redlatch rather than the command:
+The command's environment has REDLATCH_LOCK (the name), REDLATCH_TOKEN (the
+fencing token, or 0 for a reader) and REDLATCH_SLOT (the slot in a semaphore, or
+-1). These exit codes come from redlatch rather than the command:
 
     69   the nodes were unavailable, so the command did not run
     75   another client holds the lock, so the command did not run
@@ -37,9 +40,9 @@ REDLATCH_SLOT (the slot in a semaphore, or -1). These exit codes come from redla
     126  the command cannot be executed
     127  the command was not found`
 
-const runExamples = `  redlatch run -n nightly-report -- ./report.sh   # skip it if it is running elsewhere
-  redlatch run -w 30s deploy -- make deploy       # wait for up to 30 seconds
-  redlatch run -c 3 scan -- ./scan.sh             # at most three at a time`
+const runExamples = `  redlatch run -n report -- ./report.sh   # skip it if it is running elsewhere
+  redlatch run -w 30s deploy -- make      # wait for up to 30 seconds
+  redlatch run -c 3 scan -- ./scan.sh     # at most three at a time`
 
 const defaultKillAfter = 5 * time.Second
 
@@ -48,8 +51,8 @@ type job struct {
 	name    string
 	command []string
 
-	shared, exclusive bool
-	permits           int
+	read, write bool
+	permits     int
 
 	nonblock         bool
 	wait             time.Duration // 0 for no limit
@@ -80,10 +83,10 @@ func (a *app) runCommand() *cobra.Command {
 	}
 
 	flags := cmd.Flags()
-	flags.BoolVarP(&j.shared, "shared", "s", false, "acquire the read side of a reader-writer lock, not a mutex")
-	flags.BoolVarP(&j.exclusive, "exclusive", "x", false, "acquire the write side of a reader-writer lock")
+	flags.BoolVar(&j.read, "read", false, "acquire the read side of a reader-writer lock, not a mutex")
+	flags.BoolVar(&j.write, "write", false, "acquire the write side of a reader-writer lock, not a mutex")
 	flags.IntVarP(&j.permits, "concurrency", "c", 0, "allow this many commands at once, using a semaphore")
-	cmd.MarkFlagsMutuallyExclusive("shared", "exclusive", "concurrency")
+	cmd.MarkFlagsMutuallyExclusive("read", "write", "concurrency")
 
 	flags.BoolVarP(&j.nonblock, "nonblock", "n", false, "fail instead of waiting")
 	flags.VarP(newDuration(&j.wait, 0), "wait", "w", "how long to wait for the lock (default forever)")
@@ -150,9 +153,9 @@ func (j *job) validate(expiry time.Duration) error {
 
 func (j *job) locker(locks *redlatch.Provider) redlatch.Locker {
 	switch {
-	case j.exclusive:
+	case j.write:
 		return locks.RWMutex(j.name)
-	case j.shared:
+	case j.read:
 		return locks.RWMutex(j.name).RLocker()
 	case j.permits > 0:
 		return locks.Semaphore(j.name, j.permits).Locker()

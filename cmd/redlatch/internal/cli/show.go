@@ -151,7 +151,8 @@ func (a *app) watchCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "watch NAME",
 		Short: "Print a line whenever a lock changes",
-		Long: `Print a line whenever the holders of a lock or the number of its waiters change, until interrupted.
+		Long: `Print a line whenever the holders of a lock or the number of its waiters change,
+until interrupted.
 
 It polls the nodes, so it misses changes that are undone within --interval.`,
 		Args: oneLockName,
