@@ -32,5 +32,5 @@ func (s poolScripter) Eval(ctx context.Context, source string, keys, args []stri
 		keysAndArgs = append(keysAndArgs, value)
 	}
 	digest := fmt.Sprintf("%x", sha1.Sum([]byte(source)))
-	return conn.Eval(redsyncredis.NewScript(len(keys), source, digest), keysAndArgs...)
+	return conn.Eval(&redsyncredis.Script{KeyCount: len(keys), Src: source, Hash: digest}, keysAndArgs...)
 }
