@@ -118,9 +118,9 @@ func TestTokens(t *testing.T) {
 	expect(t, ok, "recorded after its deadline", nil, first, stalled.requested(0).validUntil(9))
 	expect(t, violated, "also requested after the higher one", nil, first, stalled.requested(21).validUntil(29))
 
-	high, low := permits(1, 2, 10, 20).token(2), permits(1, 2, 12, 20).token(1)
-	expect(t, ok, "concurrent permits", nil, high, low.requested(0))
-	expect(t, violated, "consecutive permits", nil, high, low)
+	high, low := permits(1, 2, 10, 20).token(2).slot(0), permits(1, 2, 25, 30).token(1)
+	expect(t, ok, "permits in different slots", nil, high, low.slot(1))
+	expect(t, violated, "permits in one slot", nil, high, low.slot(0).requested(0))
 }
 
 func TestMaxWait(t *testing.T) {

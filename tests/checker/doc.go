@@ -11,7 +11,7 @@
 //
 //   - An exclusive holder overlaps no other holder of the same lock.
 //   - The permits that are held at one time stay within the limit, and have distinct slots.
-//   - The fencing tokens of a lock are unique, and rise in the order of the grants.
+//   - The fencing tokens of a lock are unique, and rise in the order of the grants; for permits, within each slot.
 //
 // With [Rules], it also verifies bounds on waiting, on the time that a lock stays free, and on overtaking.
 //

@@ -3,6 +3,7 @@ package checker
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"slices"
 	"sort"
 	"time"
@@ -38,8 +39,21 @@ func checkTokensAreUnique(acquisitions []Acquisition, _ *Rules) (found []*Violat
 	return found
 }
 
+// checkTokenOrder compares permits only within a slot. Those in different slots are granted concurrently, and a caller
+// may even get a grant that was on its way before it called.
 func checkTokenOrder(acquisitions []Acquisition, _ *Rules) (found []*Violation) {
-	fenced := withTokens(acquisitions)
+	bySlot := map[int][]Acquisition{}
+	for _, a := range withTokens(acquisitions) {
+		bySlot[a.Slot] = append(bySlot[a.Slot], a)
+	}
+	for _, slot := range slices.Sorted(maps.Keys(bySlot)) {
+		found = append(found, findLowerTokens(bySlot[slot])...)
+	}
+	return found
+}
+
+// findLowerTokens checks acquisitions that exclude each other, in the order of their grants.
+func findLowerTokens(fenced []Acquisition) (found []*Violation) {
 	highest := make([]int, len(fenced)) // highest[i] is the index of the highest token in fenced[:i+1]
 
 	for i, a := range fenced {
@@ -63,12 +77,10 @@ func checkTokenOrder(acquisitions []Acquisition, _ *Rules) (found []*Violation) 
 
 // grantedNoEarlierThan returns a time such that every grant up to then has to have a lower token than a.
 //
-// Exclusive holders follow each other, so that is normally the time of the grant. But permits are granted
-// concurrently, and a process may stall until its lease has expired before it records the grant. In these
-// cases, all that is known is that the grant came after the request.
+// The holders follow each other, so that is normally the time of the grant. But a process may stall until its lease
+// has expired before it records the grant. All that is known then is that the grant came after the request.
 func grantedNoEarlierThan(a Acquisition) time.Time {
-	recordedLate := !a.ValidUntil.IsZero() && a.ValidUntil.Before(a.Granted)
-	if a.Kind == Permit || recordedLate {
+	if recordedLate := !a.ValidUntil.IsZero() && a.ValidUntil.Before(a.Granted); recordedLate {
 		return a.Requested
 	}
 	return a.Granted
