@@ -64,7 +64,7 @@ func TestRunReportsHeldLock(t *testing.T) {
 	sh := newShell(t, 1)
 	sh.hold("--label first job")
 
-	sh.run(`redlatch run -n job -- echo ran`).expect(75, `not acquired: mutex "job": held by "first" for`).without("ran")
+	sh.run(`redlatch run -n job -- echo ran`).expect(75, `not acquired: mutex "job": held by "first" (expires in`).without("ran")
 	sh.run(`redlatch run -w 3 job -- true`).expect(75, "not acquired")
 	sh.run(`redlatch run -n -E 9 job -- true`).expect(9)
 	sh.run(`redlatch run -n --json job -- true`).expect(75, `{"error":"not acquired`, `"code":75}`)
@@ -153,7 +153,9 @@ func TestRunReportsLockLostBetweenExtensions(t *testing.T) {
 	sh := newShell(t, 1)
 	holder := sh.hold("--expiry 1h job")
 	check(t, sh.redis().Del(t.Context(), sh.prefix+"job").Err())
-	holder.finish().expect(76, "exited with code 0, but was not protected throughout")
+
+	// Usually the release finds that out. On a busy machine the loss check comes first, and the command is terminated.
+	holder.finish().expect(76, "lease lost")
 }
 
 func TestFailedReleaseKeepsCommandsExitCode(t *testing.T) {

@@ -226,8 +226,10 @@ func TestUnkillableCommandKeepsItsLock(t *testing.T) {
 
 	p := sh.start(asNobody + `redlatch run --hold-at-most 3s --kill-after 100ms job -- ./sudo --reuid 0 cat`)
 	p.await("belongs to another user")
-	sh.run(`redlatch run -w 1 job -- true`).expect(75)
+	waiter := sh.start(`redlatch run job -- true`)
+	waiter.await("is held by")
+	sh.run(`redlatch run -n job -- true`).expect(75)
 
 	p.finish().expect(76, "--hold-at-most")
-	sh.run(`redlatch run -n job -- true`).expect(0)
+	waiter.wait().expect(0)
 }
