@@ -9,6 +9,7 @@ permissions:
   contents: read
 
 env:
+  GOWORK: 'off' # go.work is for editors, and would make the oldest Go switch to a newer version
   REDLATCH_SERVERS: containers # the official images; a test that cannot run fails instead of being left out
 
 jobs:
@@ -22,7 +23,7 @@ jobs:
           go-version-file: go.work
           cache-dependency-path: '**/go.sum'
       - run: sudo apt-get update && sudo apt-get install --no-install-recommends lua-check spin
-      - run: make lint demo spec
+      - run: make -k lint demo spec
 
   test:
     runs-on: ubuntu-24.04
@@ -41,7 +42,6 @@ jobs:
           cache: false
       - name: Record the oldest Go's folder
         env:
-          GOWORK: 'off' # go.work would make the go command switch to a newer version
           GOTOOLCHAIN: local
         run: echo "GOROOT_OLDEST=$(go env GOROOT)" >>"$GITHUB_ENV"
       - uses: actions/setup-go@v5
@@ -49,7 +49,7 @@ jobs:
           go-version-file: go.work
           cache-dependency-path: '**/go.sum'
 
-      - run: make test test-rest
+      - run: make -k test test-rest
       - name: Check that the oldest Go is the one in go.mod
         run: |
           oldest=$(sed -n 's/^go \(1\.[0-9]*\).*/\1/p' go.mod)

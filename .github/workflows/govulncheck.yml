@@ -11,6 +11,9 @@ on:
 permissions:
   contents: read
 
+env:
+  GOWORK: 'off' # go.work is for editors
+
 jobs:
   govulncheck:
     runs-on: ubuntu-24.04

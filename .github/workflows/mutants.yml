@@ -8,6 +8,9 @@ on:
 permissions:
   contents: read
 
+env:
+  GOWORK: 'off' # go.work is for editors
+
 jobs:
   mutants:
     runs-on: ubuntu-24.04
