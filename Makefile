@@ -18,7 +18,7 @@ check: ## Run gofmt, go vet and the tests that need no server (under 1 min; need
 	@scripts/test.sh style unit
 
 test: ## Also test the adapters, the command and the integrations (under 4 min; says what it leaves out without Docker or redis-server)
-	@scripts/test.sh style unit adapters command integrations simulation
+	@scripts/test.sh style unit references adapters command integrations simulation
 
 conformance: ## Run the conformance suite on each adapter (1 min); ONLY=redigo picks one, and IMAGE=valkey/valkey:8.1 another server
 	@$(if $(IMAGE),REDLATCH_IMAGE=$(IMAGE)) scripts/conformance.sh $(ONLY)

@@ -149,6 +149,19 @@ func TestAcquireDoesNotWaitForItsOwnOwner(t *testing.T) {
 }
 
 // A revoked lock stays taken until its owner releases it.
+func TestOwnerReadsTheHolderAgainAfterAFailedRead(t *testing.T) {
+	run(t, 1, func(w *world) {
+		p := w.newProcess()
+		w.own(p, "alice", time.Minute)
+		heal := p.inject("read", always, failWith(errRefused))
+		time.AfterFunc(5*time.Second, heal)
+
+		start := time.Now()
+		_, _ = p.owned().Acquire(w.withTimeout(30*time.Second), "alice", time.Minute, nil)
+		wantBetween(w, "the wait", time.Since(start), 5*time.Second, 7*time.Second)
+	})
+}
+
 func TestAcquireDoesNotWaitForItsOwnersRevokedLock(t *testing.T) {
 	runOn1And3(t, func(w *world) {
 		p := w.newProcess()
