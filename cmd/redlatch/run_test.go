@@ -64,7 +64,8 @@ func TestRunReportsHeldLock(t *testing.T) {
 	sh := newShell(t, 1)
 	sh.hold("--label first job")
 
-	sh.run(`redlatch run -n job -- echo ran`).expect(75, `not acquired: mutex "job": held by "first" (expires in`).without("ran")
+	sh.run(`redlatch run -n job -- echo ran`).
+		expect(75, `not acquired: mutex "job": held by "first" (expires in`).without("ran")
 	sh.run(`redlatch run -w 3 job -- true`).expect(75, "not acquired")
 	sh.run(`redlatch run -n -E 9 job -- true`).expect(9)
 	sh.run(`redlatch run -n --json job -- true`).expect(75, `{"error":"not acquired`, `"code":75}`)
