@@ -1,6 +1,6 @@
 // Package goredis is the adapter for go-redis, version 9.7.3 and later.
 //
-//	locks, err := redlatch.New(nil, goredis.New(client))
+//	locks, err := redlatch.New(&redlatch.Options{KeyPrefix: "lock:"}, goredis.New(client))
 //
 // The locks can share a client with the rest of the program. A client for one address needs no particular
 // options. For Sentinel, start from these, which need version 9.18:

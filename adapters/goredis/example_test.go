@@ -15,7 +15,7 @@ func Example() {
 	client := redis.NewClient(&redis.Options{Addr: "localhost:6379"})
 	defer client.Close()
 
-	locks, err := redlatch.New(nil, goredis.New(client))
+	locks, err := redlatch.New(&redlatch.Options{KeyPrefix: "lock:"}, goredis.New(client))
 	if err != nil {
 		log.Print(err)
 		return

@@ -1,6 +1,6 @@
 // Package redigo is the adapter for redigo, version 1.8.9 and later.
 //
-//	locks, err := redlatch.New(nil, redigo.New(pool))
+//	locks, err := redlatch.New(&redlatch.Options{KeyPrefix: "lock:"}, redigo.New(pool))
 //
 // The adapter can share a pool with the rest of the program. Set the pool's MaxIdle, or redigo opens a connection
 // for every call. The adapter applies its own read timeout, and dials subscriptions outside the pool.

@@ -22,7 +22,7 @@ func Example() {
 	}
 	defer pool.Close()
 
-	locks, err := redlatch.New(nil, redigo.New(pool))
+	locks, err := redlatch.New(&redlatch.Options{KeyPrefix: "lock:"}, redigo.New(pool))
 	if err != nil {
 		log.Print(err)
 		return

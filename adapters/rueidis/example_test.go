@@ -19,7 +19,7 @@ func Example() {
 	}
 	defer client.Close()
 
-	locks, err := redlatch.New(nil, adapter.New(client))
+	locks, err := redlatch.New(&redlatch.Options{KeyPrefix: "lock:"}, adapter.New(client))
 	if err != nil {
 		log.Print(err)
 		return
