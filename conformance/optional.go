@@ -74,7 +74,7 @@ func (e *env) requirePipelines(s core.Scripter) []pipeline {
 }
 
 // refusalToWait returns the error with which PipelineAndWait refuses every call on this deployment, or nil if it
-// does not. The adapter must be a [core.ReplicaWaiter]. It uses a new client, because a case may be disrupting its own.
+// does not. The adapter must be a [core.ReplicaWaiter]. It uses a new client, since the case may have stalled its own.
 func (e *env) refusalToWait() error {
 	waiter := e.connect().(core.ReplicaWaiter)
 	_, _, err := waiter.PipelineAndWait(e.ctx, []core.Call{e.script(`return 1`)}, 0, time.Second)
@@ -84,7 +84,7 @@ func (e *env) refusalToWait() error {
 	return nil
 }
 
-// requireWaiter returns s as a ReplicaWaiter, or skips the case if it is none or refuses to wait.
+// requireWaiter returns s as a ReplicaWaiter, or skips the case if s is not one, or refuses to wait.
 func (e *env) requireWaiter(s core.Scripter) core.ReplicaWaiter {
 	waiter := implements[core.ReplicaWaiter](e, s)
 	if err := e.refusalToWait(); err != nil {

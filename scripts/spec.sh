@@ -34,7 +34,7 @@ check() {
 }
 
 found_violation() { grep -q 'errors: [1-9]' report; }
-search_was_complete() { grep -q 'errors: 0' report && ! grep -q 'not completed\|depth too small' report; }
+search_was_complete() { grep -q 'errors: 0' report && ! grep -Eq 'not completed|depth too small' report; }
 
 # bugs MODEL prints the name and description of each bug that a model lists.
 bugs() {

@@ -1,6 +1,6 @@
 // Package rueidis is the adapter for github.com/redis/rueidis. Its go.mod names the oldest supported version.
 //
-//	locks, err := redlatch.New(nil, adapter.New(client)) // this package, imported as adapter
+//	locks, err := redlatch.New(&redlatch.Options{KeyPrefix: "lock:"}, adapter.New(client)) // adapter is this package
 //
 // The locks can share a client with the rest of the program. Standalone servers and Redis Cluster need no
 // particular options. For Sentinel, set the Dialer of the client's Sentinel option:
@@ -28,9 +28,9 @@
 // primary, it keeps its shared connection to the old one. After the first READONLY, the adapter therefore uses
 // the blocking pool. The application's own commands recover only if ConnLifetime is set, in versions that have it.
 //
-// A stale connection in that pool fails one call, and the adapter then closes it with QUIT. A lease with the default
-// Expiry is therefore at risk if more than about 30 are idle. With DisableAutoPipelining, all of the application's
-// commands use the pool, so set BlockingPoolCleanup to a third of Expiry.
+// Each stale connection in that pool fails a call before the adapter closes it with QUIT. Extensions are retried about
+// once a second, so a lease with the default Expiry is at risk if more than about 30 are idle. That is likely with
+// DisableAutoPipelining; set BlockingPoolCleanup to a third of Expiry.
 //
 // With DisableRetry, a failover can look like a closed client, which ends waiting calls with ErrClosed.
 //

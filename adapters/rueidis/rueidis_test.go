@@ -63,7 +63,7 @@ func TestWrongPasswordIsAPermanentFailure(t *testing.T) {
 	})
 	credentials = rueidis.AuthCredentials{Username: "unknown", Password: "wrong"}
 
-	// NewClient has already connected, but a dedicated connection has to authenticate again.
+	// NewClient has already connected, but a connection of the blocking pool has to authenticate again.
 	_, _, err := adapter.New(client).PipelineAndWait(ctx, []core.Call{script("return 1")}, 0, time.Second)
 	if err == nil || (&core.NodeError{Err: err}).Temporary() || !strings.Contains(err.Error(), "WRONGPASS") {
 		t.Errorf("PipelineAndWait() = %v, want a permanent failure with WRONGPASS", err)
@@ -91,7 +91,7 @@ func TestDeadlineDoesNotCloseTheSharedConnection(t *testing.T) {
 	}
 }
 
-func TestOnlyAConnectionToAReplicaIsReplaced(t *testing.T) {
+func TestReadOnlyReplyCostsOneConnection(t *testing.T) {
 	for reply, wantDials := range map[string]int32{
 		"READONLY You can't write": 1,
 		"ERR Error running script (call to f_1): @user_script:1: -READONLY You can't write": 1,
@@ -107,7 +107,7 @@ func TestOnlyAConnectionToAReplicaIsReplaced(t *testing.T) {
 				return replies, err
 			}
 
-			// The second time, Pipeline has left the shared connection. Each round begins with one idle connection in the pool.
+			// Each round begins with one idle connection in the pool. Only the first can use the shared connection.
 			if _, err := pipelineAndWait(script("return 1")); err != nil {
 				t.Fatal(err)
 			}

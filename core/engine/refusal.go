@@ -124,8 +124,8 @@ func (e refusal) clientOf(id string) string {
 	}
 }
 
-// timeLeft formats the time until the obstacle expires. It returns "" if it never does, or if the reply is too old
-// to tell.
+// timeLeft formats the time until the obstacle expires. It returns "" if the obstacle never expires, or if the reply
+// is too old to tell.
 func (o obstacle) timeLeft(format string) string {
 	left := time.Until(o.expires).Round(time.Millisecond)
 	if left <= 0 {

@@ -49,8 +49,8 @@ func (req *RunRequest) isSatisfiedBy(results []Result) bool {
 // Run returns once all nodes have responded, or shortly after a majority has replied conclusively. If no
 // majority replies, the error wraps the [core.NodeError] of each node that failed.
 //
-// The slower nodes still get a script that writes, and [Engine.Close] waits for them. But a call that is queued for one
-// of them is dropped if ctx ends, or if the node is failing or too far behind; see dropIfStuck.
+// Unless req.ReadOnly is set, the slower nodes still get the script, and [Engine.Close] waits for them. But a call that
+// is still queued is dropped if ctx ends, or if its node is failing or too far behind.
 func (r *Resource) Run(ctx context.Context, req RunRequest) ([]Result, error) {
 	if err := r.beginCall(ctx); err != nil {
 		return nil, r.Wrap(err)

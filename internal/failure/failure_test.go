@@ -62,7 +62,10 @@ func TestScriptErrorsOfRedis6AreUnwrapped(t *testing.T) {
 }
 
 func TestOtherErrorsAreTransient(t *testing.T) {
-	for _, text := range []string{"EOF", "A client error", "Loading data", "the server said NOAUTH", "i/o timeout"} {
+	for _, text := range []string{
+		"EOF", "A client error", "Loading data", "the server said NOAUTH", "i/o timeout",
+		"Exceeded limit of IAM Authentication requests", // from rueidis
+	} {
 		err := nest(errors.New(text))
 		if reply, class := failure.Reply(err), failure.Classify(err); reply != "" || class != failure.Transient {
 			t.Errorf("%q has the reply %q and class %d, want none and Transient", text, reply, class)

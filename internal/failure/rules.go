@@ -31,7 +31,7 @@ var Rules = []Rule{
 	{Prefix: "ERR max number of clients", Class: Transient},
 	{Prefix: "ERR IAM Authentication service", Class: Transient},
 	{Prefix: "IAM Authentication service", Class: Transient}, // rueidis removes the code during a handshake
-	{Prefix: "ERR Exceeded limit of IAM", Class: Transient},
+	{Prefix: "ERR Exceeded limit of IAM", Class: Transient},  // without its code, it counts as a network failure
 	{Prefix: "UNBLOCKED", Class: Transient},
 	{Prefix: "ERR WAIT cannot be used with", Class: Transient},
 	{Prefix: "NOGOODSLAVE", Class: Transient},

@@ -40,7 +40,7 @@ func checkTokensAreUnique(acquisitions []Acquisition, _ *Rules) (found []*Violat
 }
 
 // checkTokenOrder compares permits only within a slot. Those in different slots are granted concurrently, and a caller
-// may even get a grant that was on its way before it called.
+// may even get a grant that was already in flight when it called.
 func checkTokenOrder(acquisitions []Acquisition, _ *Rules) (found []*Violation) {
 	bySlot := map[int][]Acquisition{}
 	for _, a := range withTokens(acquisitions) {

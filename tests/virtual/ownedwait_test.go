@@ -148,7 +148,6 @@ func TestAcquireDoesNotWaitForItsOwnOwner(t *testing.T) {
 	}
 }
 
-// A revoked lock stays taken until its owner releases it.
 func TestOwnerReadsTheHolderAgainAfterAFailedRead(t *testing.T) {
 	run(t, 1, func(w *world) {
 		p := w.newProcess()
@@ -162,6 +161,7 @@ func TestOwnerReadsTheHolderAgainAfterAFailedRead(t *testing.T) {
 	})
 }
 
+// A revoked lock stays taken until its owner releases it.
 func TestAcquireDoesNotWaitForItsOwnersRevokedLock(t *testing.T) {
 	runOn1And3(t, func(w *world) {
 		p := w.newProcess()
