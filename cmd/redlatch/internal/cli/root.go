@@ -99,12 +99,13 @@ func (a *app) rootCommand() *cobra.Command {
 	flags.StringVar(&a.tls.key, "key", "", "PEM `file` with the client certificate's key")
 	flags.BoolVar(&a.json, "json", false, "print results and errors as JSON, one object per line")
 
-	flags.StringVar(&opts.KeyPrefix, "prefix", "", "prefix of the locks' keys")
+	flags.StringVar(&opts.KeyPrefix, "prefix", "", "prefix of the locks' keys; must match the programs' KeyPrefix")
 	flags.Var(newDuration(&opts.RestartGuard, 0), "restart-guard", "how long a restarted node grants no locks")
 	flags.Var(newDuration(&opts.TokenRetention, 5*time.Second), "token-retention",
 		"how long an idle lock's fencing token is kept")
 	flags.IntVar(&opts.MinReplicas, "min-replicas", 0, "how many replicas must acknowledge a lock")
-	flags.Var(newDuration(&opts.Timeout, 3*time.Second), "timeout", "how long a node has to reply")
+	flags.Var(newDuration(&opts.Timeout, 3*time.Second), "timeout",
+		"how long a node has to reply, not how long to wait for a lock")
 	flags.StringVar(&opts.Label, "label", "", "how this process is shown to operators, instead of host/PID")
 	allowEnvironment(flags, "prefix", "restart-guard", "token-retention", "min-replicas", "timeout", "label")
 
