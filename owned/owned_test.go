@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -259,7 +260,7 @@ func TestForceReleaseSparesAnOrdinaryMutex(t *testing.T) {
 	})
 }
 
-// The third node gets through 128 calls a second, and 200 arrive. Their contexts never end.
+// The third node answers the 256 calls in flight every 2 s, and 400 arrive in that time. Their contexts never end.
 func TestCallsDoNotPileUpBehindOneNode(t *testing.T) {
 	const roundTrip, interval = 2 * time.Second, 5 * ms
 	get := func(l *owned.Lock) error { _, err := l.Get(context.Background()); return err }
@@ -272,7 +273,7 @@ func TestCallsDoNotPileUpBehindOneNode(t *testing.T) {
 	}{
 		"reads, slow node":       {get, heldByAlice, 30 * time.Second, 0},
 		"releases, failing node": {release, fake.Error("ERR Connection timed out"), 30 * time.Second, 3 * time.Second},
-		"releases, slow node":    {release, heldByAlice, 2 * time.Minute, tuning.MaxNodeLag},
+		"releases, slow node":    {release, heldByAlice, 80 * time.Second, tuning.MaxNodeLag + 3*time.Second},
 	} {
 		fake.Subtest(t, name, func(t *testing.T) {
 			lock, nodes := newLock(t, heldByAlice, heldByAlice, fake.After(roundTrip, tt.reply))
@@ -292,21 +293,37 @@ func TestCallsDoNotPileUpBehindOneNode(t *testing.T) {
 	}
 }
 
-func TestDistantNodeGetsEveryReleaseOfABurst(t *testing.T) {
-	fake.Run(t, func(t *testing.T) {
-		const releases = 8000
-		lock, nodes := newLock(t, heldByAlice, heldByAlice, fake.After(200*ms, heldByAlice))
-		nodes[2].On("remove", fake.After(200*ms, fake.OK))
+func TestDistantNodeGetsEveryWriteOfABurst(t *testing.T) {
+	const calls = 8000
+	for script, call := range map[string]func(*owned.Lock) error{
+		"remove": func(l *owned.Lock) error { return l.Release(context.Background(), "alice") },
+		"renew":  func(l *owned.Lock) error { _, err := l.Renew(context.Background(), "alice", time.Hour); return err },
+	} {
+		fake.Subtest(t, script, func(t *testing.T) {
+			lock, nodes := newLock(t, heldByAlice, heldByAlice, fake.After(200*ms, heldByAlice))
+			var isLoading atomic.Bool
+			nodes[2].On(script, fake.After(200*ms, func(c fake.Call) any {
+				if isLoading.Load() {
+					return fake.Loading(c)
+				}
+				return fake.OK(c)
+			}))
 
-		var callers sync.WaitGroup
-		for range releases {
-			callers.Go(func() { want.NoError(t, lock.Release(t.Context(), "alice")) })
-		}
-		callers.Wait()
-		fake.Sleep(4 * time.Second) // more than Timeout
-		want.Equal(t, "some releases are still queued", nodes[2].Count("remove") < releases, true)
+			var callers sync.WaitGroup
+			for range calls {
+				callers.Go(func() { want.NoError(t, call(lock)) })
+			}
+			callers.Wait()
 
-		fake.Sleep(time.Hour)
-		want.Equal(t, "all have arrived", nodes[2].Count("remove") >= releases, true)
-	})
+			// A brief fault, just when the calls have been waiting for Timeout.
+			fake.Sleep(2500 * ms)
+			isLoading.Store(true)
+			fake.Sleep(time.Second)
+			isLoading.Store(false)
+			want.Equal(t, "some calls are still queued", nodes[2].Count(script) < calls, true)
+
+			fake.Sleep(time.Hour)
+			want.Equal(t, "all have arrived", nodes[2].Count(script) >= calls, true)
+		})
+	}
 }

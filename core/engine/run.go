@@ -50,7 +50,7 @@ func (req *RunRequest) isSatisfiedBy(results []Result) bool {
 // majority replies, the error wraps the [core.NodeError] of each node that failed.
 //
 // Unless req.ReadOnly is set, the slower nodes still get the script, and [Engine.Close] waits for them. But a call that
-// is still queued is dropped if ctx ends, or if its node is failing or too far behind.
+// is still queued is dropped if ctx ends, or if its node keeps failing or is too far behind.
 func (r *Resource) Run(ctx context.Context, req RunRequest) ([]Result, error) {
 	if err := r.beginCall(ctx); err != nil {
 		return nil, r.Wrap(err)
@@ -107,14 +107,15 @@ func (r *Resource) Run(ctx context.Context, req RunRequest) ([]Result, error) {
 }
 
 // dropIfStuck keeps calls from piling up in the node's queue after Run has returned, since the caller's context may
-// never end. It checks once per Timeout until the call is done, and cancels it if the node is failing or keepUntil has
-// passed. A node that is only working through a burst keeps its calls, because one of them may be a release.
+// never end. It checks once per Timeout until the call is done, and cancels it if the node has been failing for that
+// long, or keepUntil has passed. A burst or a brief fault costs no calls, because one of them may be a release.
 func (n *node) dropIfStuck(callCtx context.Context, cancel context.CancelFunc, keepUntil time.Time) {
 	if callCtx.Err() != nil {
 		return
 	}
-	time.AfterFunc(n.engine.opts.Timeout, func() {
-		if n.LatestFailure() != nil || time.Now().After(keepUntil) {
+	timeout := n.engine.opts.Timeout
+	time.AfterFunc(timeout, func() {
+		if n.HasFailedFor(timeout) || time.Now().After(keepUntil) {
 			cancel()
 		}
 		n.dropIfStuck(callCtx, cancel, keepUntil)

@@ -61,8 +61,9 @@ const (
 	MaxSpeculativeFailures = MaxBatchSize
 
 	// MaxNodeLag is how long a call that a majority has answered stays queued for a node that works, but has fallen
-	// behind. Even 200 ms away and without pipelines, a node gets through a burst of 30,000 calls in that time.
-	MaxNodeLag = time.Minute
+	// behind. Even 200 ms away and without pipelines, a node gets through a burst of 15,000 calls in that time. Each
+	// call that waits takes a few kilobytes.
+	MaxNodeLag = 30 * time.Second
 
 	// MaxMessagesPerScript bounds the messages to holders that one script publishes, because the server
 	// does nothing else meanwhile. They take about a millisecond.
