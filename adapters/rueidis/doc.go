@@ -28,9 +28,9 @@
 // primary, it keeps its shared connection to the old one. After the first READONLY, the adapter therefore uses
 // the blocking pool. The application's own commands recover only if ConnLifetime is set, in versions that have it.
 //
-// Each stale connection in that pool fails a call before the adapter closes it with QUIT. Extensions are retried about
-// once a second, so a lease with the default Expiry is at risk if more than about 30 are idle. That is likely with
-// DisableAutoPipelining; set BlockingPoolCleanup to a third of Expiry.
+// Each stale connection in that pool fails a call before the adapter closes it with QUIT, which the server must allow.
+// Extensions are retried about once a second, so a lease with the default Expiry is at risk if more than about 30 are
+// idle. That is likely with DisableAutoPipelining; set BlockingPoolCleanup to a third of Expiry.
 //
 // With DisableRetry, a failover can look like a closed client, which ends waiting calls with ErrClosed.
 //
@@ -42,5 +42,5 @@
 // # Options.MinReplicas on Redis Cluster
 //
 // The client has no safe way to send WAIT on a pooled connection of a cluster, so every acquisition fails with
-// ErrInvalid, and takes no lock. Give the locks a go-redis client.
+// ErrInvalid, and takes no lock. Among several nodes, the cluster counts as down. Give the locks a go-redis client.
 package rueidis

@@ -22,6 +22,8 @@ import (
 	"github.com/redlatch/redlatch/internal/testkit/proxy"
 )
 
+const readOnly = "return {err = 'READONLY replica'}"
+
 var (
 	ctx   = context.Background()
 	modes = []valkey.ClientMode{valkey.ClientModeStandalone, valkey.ClientModeSentinel, valkey.ClientModeCluster}
@@ -133,6 +135,30 @@ func TestReadOnlyReplyCostsOneConnection(t *testing.T) {
 	}
 }
 
+func TestSentinelAndClusterClientsKeepTheirConnectionsAfterReadOnly(t *testing.T) {
+	for _, mode := range []valkey.ClientMode{valkey.ClientModeSentinel, valkey.ClientModeCluster} {
+		client := newWatchedClient(t, mode, valkey.ClientOption{PipelineMultiplex: -1})
+		before := client.dials.Load()
+		_, err := adapter.New(client).Eval(ctx, readOnly, []string{"k"}, nil)
+		if dials := client.dials.Load() - before; err == nil || dials != 0 {
+			t.Errorf("%s: Eval() = %v after %d new connections, want READONLY and none", mode, err, dials)
+		}
+	}
+}
+
+func TestQuitWaitsForAFullPoolOnlyUntilTheContextEnds(t *testing.T) {
+	client := newClient(t, serverAddrs(t)[0], valkey.ClientOption{BlockingPoolSize: 1})
+	conn, _ := client.Dedicate()
+	defer conn.Close()
+
+	shortCtx, cancel := context.WithTimeout(ctx, time.Second)
+	defer cancel()
+	_, err := adapter.New(client).Eval(shortCtx, readOnly, []string{"k"}, nil)
+	if !strings.Contains(fmt.Sprint(err), "READONLY") || shortCtx.Err() == nil {
+		t.Errorf("Eval() = %v, want READONLY once the context has ended", err)
+	}
+}
+
 func TestOnlyAClusterClientRefusesToWait(t *testing.T) {
 	for _, mode := range modes {
 		s := adapter.New(newWatchedClient(t, mode, valkey.ClientOption{}))
@@ -183,7 +209,7 @@ func TestClientNeverCleansUpAConnection(t *testing.T) {
 		// Only pipelining connections are cleaned up, and any may become one by chance.
 		client := newWatchedClient(t, mode, valkey.ClientOption{AlwaysPipelining: true})
 		s := adapter.New(client)
-		for _, source := range []string{"return 1", "return {err = 'READONLY replica'}", "return 1"} {
+		for _, source := range []string{"return 1", readOnly, "return 1"} {
 			calls := []core.Call{script(source)}
 			_, err := s.Pipeline(ctx, calls)
 			if err == nil && mode != valkey.ClientModeCluster {
