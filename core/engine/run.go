@@ -108,7 +108,7 @@ func (r *Resource) Run(ctx context.Context, req RunRequest) ([]Result, error) {
 
 // dropIfStuck keeps calls from piling up in the node's queue after Run has returned, since the caller's context may
 // never end. It checks once per Timeout until the call is done, and cancels it if the node has been failing for that
-// long, or keepUntil has passed. A burst or a brief fault costs no calls, because one of them may be a release.
+// long, or keepUntil has passed. A burst or a brief fault drops no queued call, because that may be a release.
 func (n *node) dropIfStuck(callCtx context.Context, cancel context.CancelFunc, keepUntil time.Time) {
 	if callCtx.Err() != nil {
 		return

@@ -61,8 +61,7 @@ const (
 	MaxSpeculativeFailures = MaxBatchSize
 
 	// MaxNodeLag is how long a call that a majority has answered stays queued for a node that works, but has fallen
-	// behind. Even 200 ms away and without pipelines, a node gets through a burst of 15,000 calls in that time. Each
-	// call that waits takes a few kilobytes.
+	// behind. A node 200 ms away gets through 30,000 pipelined calls in that time. Each takes a few kilobytes meanwhile.
 	MaxNodeLag = 30 * time.Second
 
 	// MaxMessagesPerScript bounds the messages to holders that one script publishes, because the server
