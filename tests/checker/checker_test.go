@@ -120,7 +120,8 @@ func TestTokens(t *testing.T) {
 
 	high, low := permits(1, 2, 10, 20).token(2).slot(0), permits(1, 2, 25, 30).token(1)
 	expect(t, ok, "permits in different slots", nil, high, low.slot(1))
-	expect(t, violated, "permits in one slot", nil, high, low.slot(0).requested(0))
+	expect(t, ok, "permits whose slots are unknown", nil, high.slot(checker.NoSlot), low)
+	expect(t, violated, "permits in one slot", nil, high, low.slot(0))
 }
 
 func TestMaxWait(t *testing.T) {

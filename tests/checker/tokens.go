@@ -39,12 +39,14 @@ func checkTokensAreUnique(acquisitions []Acquisition, _ *Rules) (found []*Violat
 	return found
 }
 
-// checkTokenOrder compares permits only within a slot. Those in different slots are granted concurrently, and a caller
-// may even get a grant that was already in flight when it called.
+// checkTokenOrder compares permits only within a slot. A caller may get a grant that was already in flight when it
+// called, whose token is then lower than that of a permit in another slot.
 func checkTokenOrder(acquisitions []Acquisition, _ *Rules) (found []*Violation) {
 	bySlot := map[int][]Acquisition{}
 	for _, a := range withTokens(acquisitions) {
-		bySlot[a.Slot] = append(bySlot[a.Slot], a)
+		if a.Kind != Permit || a.Slot != NoSlot {
+			bySlot[a.Slot] = append(bySlot[a.Slot], a)
+		}
 	}
 	for _, slot := range slices.Sorted(maps.Keys(bySlot)) {
 		found = append(found, findLowerTokens(bySlot[slot])...)
@@ -52,7 +54,7 @@ func checkTokenOrder(acquisitions []Acquisition, _ *Rules) (found []*Violation) 
 	return found
 }
 
-// findLowerTokens checks acquisitions that exclude each other, in the order of their grants.
+// findLowerTokens checks acquisitions that are in the order of their grants.
 func findLowerTokens(fenced []Acquisition) (found []*Violation) {
 	highest := make([]int, len(fenced)) // highest[i] is the index of the highest token in fenced[:i+1]
 
@@ -77,10 +79,12 @@ func findLowerTokens(fenced []Acquisition) (found []*Violation) {
 
 // grantedNoEarlierThan returns a time such that every grant up to then has to have a lower token than a.
 //
-// The holders follow each other, so that is normally the time of the grant. But a process may stall until its lease
-// has expired before it records the grant. All that is known then is that the grant came after the request.
+// Exclusive holders follow each other, so that is normally the time of the grant. But permits are granted
+// concurrently, and a process may stall until its lease has expired before it records the grant. In these
+// cases, all that is known is that the grant came after the request.
 func grantedNoEarlierThan(a Acquisition) time.Time {
-	if recordedLate := !a.ValidUntil.IsZero() && a.ValidUntil.Before(a.Granted); recordedLate {
+	recordedLate := !a.ValidUntil.IsZero() && a.ValidUntil.Before(a.Granted)
+	if a.Kind == Permit || recordedLate {
 		return a.Requested
 	}
 	return a.Granted
