@@ -105,10 +105,10 @@ func (s *Scripter) discardStaleConnection(ctx context.Context, results []rueidis
 	}
 	s.sharedIsStale.Store(true)
 
-	// The client cannot close a given connection of its pool, but reuses the last one first. QUIT makes the server close
-	// that one, and the PING that then fails makes the client drop it. A call in the shared mode needs this too, because
-	// with DisableAutoPipelining it uses the pool. QUIT may hit a healthy connection instead, and the stale one then
-	// stays until its next READONLY.
+	// The client cannot close a given connection of its pool, but reuses the last one first. QUIT makes the server
+	// close that one, and the PING that then fails makes the client drop it. A call in the shared mode needs this
+	// too, because with DisableAutoPipelining it uses the pool. QUIT may hit a healthy connection instead, and the
+	// stale one then stays until its next READONLY.
 	s.client.DoMulti(ctx, s.client.B().Arbitrary("QUIT").Blocking(), s.client.B().Ping().Build())
 }
 
