@@ -61,7 +61,8 @@ const (
 	MaxSpeculativeFailures = MaxBatchSize
 
 	// MaxNodeLag is how long a call that a majority has answered stays queued for a node that works, but has fallen
-	// behind. A node 200 ms away gets through 30,000 pipelined calls in that time. Each takes a few kilobytes meanwhile.
+	// behind. It lets a distant node finish a burst of some thousands of calls. Under a sustained overload, each
+	// call takes a few kilobytes for that long.
 	MaxNodeLag = 30 * time.Second
 
 	// MaxMessagesPerScript bounds the messages to holders that one script publishes, because the server
