@@ -80,4 +80,9 @@ const (
 	releaseMinHold      = 4
 )
 
+// queuedAt replies that the caller has the given position in the queue.
+func queuedAt(position int) fake.Handler {
+	return fake.Reply([]any{int(engine.Queued), 1, position, -1, 1})
+}
+
 var grant = fake.Grant(fake.Token)

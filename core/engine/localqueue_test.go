@@ -155,7 +155,7 @@ func TestPollingIsNotLeftToACallerThatHasNoTicket(t *testing.T) {
 		fake.Go(t.Context(), permit.Lock)
 
 		first.Lease(t)
-		want.Equal(t, "time taken", fake.Now(), tuning.UnsubscribedPollInterval)
+		want.Equal(t, "time taken", fake.Now(), 10*ms) // one poll
 	})
 }
 
@@ -302,9 +302,8 @@ func TestWaitingEvents(t *testing.T) {
 	fake.Run(t, func(t *testing.T) {
 		var events fake.Events
 		node := fake.NewNode()
-		at := func(position int) fake.Handler { return fake.Reply([]any{int(engine.Queued), 1, position, -1, 1}) }
-		node.On("acquire", fake.After(10*ms, at(3)), at(3), at(1), grant)
-		fake.Lock(t, newMutex(t, &core.Options{Observer: events.Observe}, node.Basic()))
+		node.On("acquire", fake.After(10*ms, queuedAt(3)), queuedAt(3), queuedAt(1), grant)
+		fake.Lock(t, newMutex(t, &core.Options{MinBusyWait: 100 * ms, Observer: events.Observe}, node.Basic()))
 
 		got := events.Of(observe.Waiting, observe.Moved, observe.Notified, observe.Acquired)
 		if len(got) != 4 || got[0].Kind != observe.Waiting {

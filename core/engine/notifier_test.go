@@ -3,14 +3,18 @@
 package engine_test
 
 import (
+	"slices"
 	"testing"
 	"time"
 
 	"github.com/redlatch/redlatch/core"
+	"github.com/redlatch/redlatch/core/engine"
 	"github.com/redlatch/redlatch/internal/testkit/fake"
 	"github.com/redlatch/redlatch/internal/testkit/want"
 	"github.com/redlatch/redlatch/internal/tuning"
 	"github.com/redlatch/redlatch/observe"
+	"github.com/redlatch/redlatch/redlock"
+	"github.com/redlatch/redlatch/semaphore"
 )
 
 // startWaiter starts a call of Lock that the node keeps in its queue.
@@ -62,10 +66,71 @@ func TestWaiterPollsOftenOnlyWithoutASubscription(t *testing.T) {
 		startWaiter(t, nil, subscribed)
 		startWaiter(t, nil, refused)
 
-		fake.Sleep(450 * ms)
+		fake.Sleep(700 * ms)
 		want.Equal(t, "attempts with a subscription", subscribed.Millis("acquire"), []int{0, 0, 405})
-		want.Equal(t, "attempts without", refused.Millis("acquire"), []int{0, 100, 200, 300, 400})
+		want.Equal(t, "attempts without", refused.Millis("acquire"),
+			[]int{0, 10, 20, 30, 40, 50, 62, 78, 97, 122, 152, 190, 238, 298, 372, 465, 565, 665})
 	})
+}
+
+func TestUnsubscribedWaiterPollsSoonerNearTheFront(t *testing.T) {
+	type newLock = func(*engine.Engine) core.Locker
+	mutex := func(e *engine.Engine) core.Locker { return redlock.NewMutex(e, "m") }
+	reader := func(e *engine.Engine) core.Locker { return redlock.NewRWMutex(e, "m").RLocker() }
+	writer := func(e *engine.Engine) core.Locker { return redlock.NewRWMutex(e, "m") }
+	permitOf := func(limit int) newLock {
+		return func(e *engine.Engine) core.Locker { return semaphore.New(e, "s", limit).Locker() }
+	}
+
+	for _, tt := range []struct {
+		name     string
+		lock     newLock
+		opts     *core.Options
+		position int
+		delay    time.Duration
+	}{
+		{"first", mutex, nil, 1, 10 * ms},
+		{"eighth", mutex, nil, 8, 60 * ms},
+		{"far back", mutex, nil, 32, 100 * ms},
+		{"reader", reader, nil, 32, 30 * ms},
+		{"writer", writer, nil, 32, 30 * ms},
+		{"the only permit", permitOf(1), nil, 8, 60 * ms},
+		{"one of two permits", permitOf(2), nil, 32, 30 * ms},
+		{"one of many permits", permitOf(1000), nil, 32, 30 * ms},
+		{"MinBusyWait", mutex, &core.Options{MinBusyWait: 40 * ms}, 1, 40 * ms},
+		{"MaxBusyWait", mutex, &core.Options{MaxBusyWait: 10 * ms}, 8, 10 * ms},
+	} {
+		fake.Subtest(t, tt.name, func(t *testing.T) {
+			node := fake.NewNode()
+			node.On("acquire", queuedAt(tt.position), grant)
+			fake.Lock(t, tt.lock(fake.NewEngine(t, tt.opts, node.Basic())))
+			want.Equal(t, "delay", fake.Now(), tt.delay)
+		})
+	}
+}
+
+func TestUnsubscribedWaiterSlowsDownUnlessItAdvances(t *testing.T) {
+	for name, replies := range map[string][]fake.Handler{
+		"a long hold":                         {queuedAt(2)},
+		"failing polls":                       {queuedAt(2), fake.Loading},
+		"a position that goes back and forth": slices.Repeat([]fake.Handler{queuedAt(2), queuedAt(3)}, 100),
+	} {
+		fake.Subtest(t, name, func(t *testing.T) {
+			node := fake.NewNode()
+			pollsIn := func(d time.Duration) int {
+				before := node.Count("acquire")
+				fake.Sleep(d)
+				return node.Count("acquire") - before
+			}
+			node.On("acquire", replies...)
+			fake.Go(t.Context(), newMutex(t, nil, node.Basic()).Lock)
+
+			fake.Sleep(time.Second)
+			want.Equal(t, "polls in a second", pollsIn(time.Second), 10)
+			node.On("acquire", queuedAt(1))
+			want.Equal(t, "polls in the second in which it advances", pollsIn(time.Second), 20)
+		})
+	}
 }
 
 func TestSubscriptionIsOpenOnlyWhileNeeded(t *testing.T) {

@@ -81,8 +81,18 @@ const (
 	SchedulingGrace = 100 * time.Millisecond
 
 	// UnsubscribedPollInterval is the mean time between the retries of a waiter that cannot be
-	// notified. Ten calls a second keep hand-overs short without loading the server.
+	// notified, unless it expects its turn sooner. Ten calls a second do not load the server.
 	UnsubscribedPollInterval = 100 * time.Millisecond
+
+	// ShortestTurn is the least time that such a waiter expects a turn to take: one poll, at the default MinBusyWait.
+	// WaitersPerSharedTurn is how many readers or permits it expects to be served at once. Eight let a backlog of them
+	// drain, and bound the extra polls for one lock to about 2,500 a second, however many processes wait for it.
+	ShortestTurn         = 10 * time.Millisecond
+	WaitersPerSharedTurn = 8
+
+	// StalledPollDivisor makes a waiter that has not advanced for a while expect to wait a third as long again. It is
+	// back at UnsubscribedPollInterval within a second, after about ten extra polls.
+	StalledPollDivisor = 3
 
 	// HeartbeatInterval is how long a subscription may be silent before it is tested. Waiters poll
 	// meanwhile, so this only bounds how long hand-overs are slow after a connection dies.

@@ -46,6 +46,89 @@ func TestWaitersThatCannotBeNotifiedKeepTheirTurn(t *testing.T) {
 	})
 }
 
+// Requests go on arriving during a long hold and after it, faster than polls every 100 ms could serve them.
+func TestBacklogDrainsWithoutNotifications(t *testing.T) {
+	const duration, longHold, hold = 2 * time.Second, 400 * ms, 5 * ms
+
+	// A request is the i-th to arrive. It waits for the lock, holds it for d and releases it.
+	type request = func(p *process, i int, d time.Duration) error
+	holdFor := func(p *process, l redlatch.Locker, d time.Duration) error {
+		return redlatch.Do(p.w.ctx, p.w.checked(l), func(context.Context) error {
+			time.Sleep(d)
+			return nil
+		})
+	}
+
+	for _, tt := range []struct {
+		name       string
+		nodeCounts []int
+		processes  int
+		interval   time.Duration // between arrivals
+		request    request
+	}{
+		{"mutex", []int{1, 3}, 30, 30 * ms, func(p *process, _ int, d time.Duration) error {
+			return holdFor(p, p.mutex(), d)
+		}},
+		{"fixed TTL", []int{1, 3}, 4, 30 * ms, func(p *process, _ int, d time.Duration) error {
+			return holdFor(p, p.w.withTTL(p.mutex(), expiry), d)
+		}},
+		{"readers and writers", []int{1, 3}, 7, 8 * ms, func(p *process, i int, d time.Duration) error {
+			if i%8 == 0 {
+				return holdFor(p, p.w.withTTL(p.writer(), expiry), d)
+			}
+			return holdFor(p, p.reader(), d)
+		}},
+		{"permits", []int{1}, 7, 8 * ms, func(p *process, i int, d time.Duration) error {
+			if i == 0 {
+				return holdFor(p, p.permits(6, 6), d)
+			}
+			return holdFor(p, p.permits(1+i%2, 6), d)
+		}},
+		{"owned lock", []int{1, 3}, 4, 30 * ms, func(p *process, i int, d time.Duration) error {
+			owner := fmt.Sprint("owner-", i)
+			if _, err := p.owned().Acquire(p.w.ctx, owner, expiry, nil); err != nil {
+				return err
+			}
+			time.Sleep(d)
+			return p.owned().Release(p.w.ctx, owner)
+		}},
+	} {
+		for _, nodes := range tt.nodeCounts {
+			runNamed(t, fmt.Sprint(tt.name, " on ", nodes), nodes, func(w *world) {
+				var all []*process
+				for range tt.processes {
+					all = append(all, w.newProcessOn(basicAdapter, redlatch.Options{}))
+				}
+
+				took := make([]time.Duration, duration/tt.interval)
+				holds := slices.Repeat([]time.Duration{hold}, len(took))
+				holds[0] = longHold
+				concurrently(len(took), func(i int) {
+					time.Sleep(time.Duration(i) * tt.interval)
+					took[i] = timed(func() { w.wantNoError(tt.request(all[i%len(all)], i, holds[i])) })
+				})
+				wantBetween(w, "the time for the second request", took[1], longHold-tt.interval, duration)
+				wantBetween(w, "the longest time for the last ten", slices.Max(took[len(took)-10:]), hold, 50*ms)
+			})
+		}
+	}
+}
+
+// The waiter gets the free node again and again, each time under a new ID.
+func TestRelinquishingANodeDoesNotSpeedUpPolls(t *testing.T) {
+	run(t, 3, func(w *world) {
+		w.nodes[1].storeForeignHolder(mutex, time.Minute)
+		w.nodes[2].storeForeignHolder(mutex, time.Minute)
+		w.wait(w.newProcessOn(basicAdapter, redlatch.Options{}).mutex())
+		time.Sleep(5 * time.Second)
+
+		attempts, releases := w.calls("acquire"), w.calls("release")
+		time.Sleep(10 * time.Second)
+		wantBetween(w, "releases per node in 10 s", (w.calls("release")-releases)/3, 5, 20)
+		wantBetween(w, "attempts per node in 10 s", (w.calls("acquire")-attempts)/3, 100, 170)
+	})
+}
+
 func TestLockIsReservedForTheNotifiedWaiter(t *testing.T) {
 	runAllKinds(t, func(w *world, k kind) {
 		lease, slow := w.lock(k.lock(w.newProcess())), w.newProcessWith(rarelyPolls)
