@@ -95,8 +95,9 @@ func quantile[T ~int | ~int64 | ~float64](values []T, q float64) T {
 	return values[int(q*float64(len(values)-1))]
 }
 
-// maxTurnOverhead bounds the time that a turn takes beyond the measurement, in case a library hangs.
-const maxTurnOverhead = 30 * time.Second
+// maxTurnOverhead bounds the time that a turn takes beyond settings.turn, in case a library hangs. It allows for the
+// longest schedule of requests, which takes about 50 s.
+const maxTurnOverhead = 2 * time.Minute
 
 // inTurns measures each contender once per round, in random order, so that a change in the machine's
 // speed does not favor any of them.

@@ -55,6 +55,17 @@ func TestGapsAreMeasuredForEveryLibraryThatWaits(t *testing.T) {
 	}
 }
 
+// The requests arrive at once, so the median one waits for several others, even if the processes start far apart.
+func TestWaitsCountFromTheScheduledArrival(t *testing.T) {
+	b := startBench(t)
+	r := b.measureWaits(t.Context(), redlatchVariants, schedule{Seed: 1, Requests: 21, PerSecond: 1e6, Processes: 2})
+	for _, c := range redlatchVariants {
+		if wait, _ := r.median(c.name, medianWait); wait < milliseconds(4*requestHold) {
+			t.Errorf("%s has a median wait of %v ms", c.name, wait)
+		}
+	}
+}
+
 func TestEveryFaultHappensAndFencingRejectsStaleWrites(t *testing.T) {
 	b := startBench(t)
 	var trials []*trial

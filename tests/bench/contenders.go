@@ -11,6 +11,7 @@ import (
 	"github.com/redis/rueidis"
 
 	"github.com/redlatch/redlatch"
+	adapter "github.com/redlatch/redlatch/adapters/goredis"
 	"github.com/redlatch/redlatch/tests/clients"
 )
 
@@ -40,14 +41,15 @@ type lease interface {
 
 // These names are used outside the lists of contenders.
 const (
-	bareGoRedis      = "bare go-redis"
-	bareGoRedisAgain = "bare go-redis, again" // shows the noise
-	redlatchGoRedis  = "redlatch on go-redis"
-	redsyncGoRedis   = "redsync on go-redis"
-	redsyncRedigo    = "redsync on redigo"
-	redislockGoRedis = "redislock on go-redis"
-	rueidislockName  = "rueidislock"
-	bareSemaphore    = "bare semaphore"
+	bareGoRedis        = "bare go-redis"
+	bareGoRedisAgain   = "bare go-redis, again" // shows the noise
+	redlatchGoRedis    = "redlatch on go-redis"
+	redlatchTwoMethods = "redlatch, two-method adapter"
+	redsyncGoRedis     = "redsync on go-redis"
+	redsyncRedigo      = "redsync on redigo"
+	redislockGoRedis   = "redislock on go-redis"
+	rueidislockName    = "rueidislock"
+	bareSemaphore      = "bare semaphore"
 )
 
 var mutexContenders = []contender{
@@ -71,7 +73,14 @@ var sharedContenders = []contender{
 	{"redlatch read lock", connectRedlatch(clients.GoRedis, lockForReading)},
 }
 
-var allContenders = slices.Concat(mutexContenders, sharedContenders)
+// redlatchVariants are the ways of using a mutex on go-redis that make a difference when it is busy.
+var redlatchVariants = []contender{
+	{"redlatch, fixed TTL", connectRedlatch(clients.GoRedis, lockWithFixedTTL)},
+	{redlatchTwoMethods, connectTwoMethods(lockMutex)},
+	{"redlatch, two-method adapter, fixed TTL", connectTwoMethods(lockWithFixedTTL)},
+}
+
+var allContenders = slices.Concat(mutexContenders, redlatchVariants, sharedContenders)
 
 func (c contender) isPeer() bool {
 	return !strings.HasPrefix(c.name, "redlatch") && !strings.HasPrefix(c.name, "bare")
@@ -111,6 +120,10 @@ func lockMutexAndReadToken(ctx context.Context, p *redlatch.Provider, name strin
 	return held, err
 }
 
+func lockWithFixedTTL(ctx context.Context, p *redlatch.Provider, name string) (lease, error) {
+	return p.Mutex(name).With(redlatch.LockOptions{TTL: redlatchTTL}).Lock(ctx)
+}
+
 func lockForReading(ctx context.Context, p *redlatch.Provider, name string) (lease, error) {
 	return p.RWMutex(name).RLock(ctx)
 }
@@ -129,9 +142,20 @@ func connectRedlatch(client string, acquire acquireFunc) func([]string, time.Dur
 			}
 			nodes = append(nodes, node)
 		}
-		provider, err := redlatch.New(&redlatch.Options{Expiry: ttl}, nodes...)
-		return func(ctx context.Context, name string) (lease, error) {
-			return acquire(ctx, provider, name)
-		}, err
+		return withProvider(acquire, ttl, nodes...)
 	}
+}
+
+// connectTwoMethods hides the adapter's optional methods, so that it can neither pipeline nor subscribe.
+func connectTwoMethods(acquire acquireFunc) func([]string, time.Duration) (lockFunc, error) {
+	return func(addrs []string, ttl time.Duration) (lockFunc, error) {
+		return withProvider(acquire, ttl, struct{ redlatch.Scripter }{adapter.New(newGoRedis(addrs[0]))})
+	}
+}
+
+func withProvider(acquire acquireFunc, ttl time.Duration, nodes ...redlatch.Scripter) (lockFunc, error) {
+	provider, err := redlatch.New(&redlatch.Options{Expiry: ttl}, nodes...)
+	return func(ctx context.Context, name string) (lease, error) {
+		return acquire(ctx, provider, name)
+	}, err
 }

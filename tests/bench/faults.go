@@ -48,10 +48,7 @@ func (b *bench) faults(ctx context.Context) string {
 	}
 	usual, short := b.measureFaults(ctx, usualSubjects), b.measureFaults(ctx, shortSubjects)
 	for group, results := range usual {
-		if group.fault == killed {
-			results = short[group] // a takeover takes about one TTL, so only equal ones can be compared
-		}
-		b.keepOutcomes(group, results)
+		b.figureData.keep(string(group.fault), group.library, "two holders s", results.mean(overlapSeconds))
 	}
 
 	var stale, fenced int
@@ -150,20 +147,9 @@ func (group outcomes) where(keep func(outcome) bool) outcomes {
 
 func overlapSeconds(o outcome) float64  { return o.overlap.Seconds() }
 func takeoverSeconds(o outcome) float64 { return o.takeover.Seconds() }
-func unfencedWrites(o outcome) float64  { return float64(o.staleWrites - o.fencedWrites) }
 func wasTakenOver(o outcome) bool       { return o.takenOver }
 func wasAbandoned(o outcome) bool       { return !o.takenOver && !o.kept }
 func wasKept(o outcome) bool            { return o.kept }
-
-func (b *bench) keepOutcomes(group trialGroup, results outcomes) {
-	keep := func(m metric, value float64) { b.figureData.keep(string(group.fault), group.library, m, value) }
-	keep("two holders s", results.mean(overlapSeconds))
-	keep("unfenced writes", results.mean(unfencedWrites))
-	keep("share with no holder", float64(len(results.where(wasAbandoned)))/float64(len(results)))
-	if takenOver := results.where(wasTakenOver); len(takenOver) > 0 {
-		keep("takeover s", takenOver.mean(takeoverSeconds))
-	}
-}
 
 // overlapCell gives the mean and the longest time with two holders.
 func (group outcomes) overlapCell() string {

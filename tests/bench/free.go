@@ -115,7 +115,12 @@ func runLoad[Report any](ctx context.Context, l load, j job) ([]Report, error) {
 		p.Delay(l.delay)
 		j.Addrs = []string{p.Addr()}
 	}
-	return runWorkers[Report](ctx, slices.Repeat([]job{j}, l.processes)...)
+
+	jobs := slices.Repeat([]job{j}, l.processes)
+	for i := range jobs {
+		jobs[i].Process = i
+	}
+	return runWorkers[Report](ctx, jobs...)
 }
 
 func (b *bench) measureFree(ctx context.Context, contenders []contender, rounds int, l load) results {

@@ -23,15 +23,15 @@ func onLoopback(processes int) contention {
 	return contention{processes: processes, callers: 1, hold: 5 * time.Millisecond, pause: 3 * time.Millisecond}
 }
 
-// waitingContenders are the libraries that can wait for a lock. The Redis client makes little difference here.
-var waitingContenders = contendersNamed(libraries...)
+// waitingContenders are the libraries that can wait for a lock. The Redis client makes little difference here,
+// unless its adapter cannot subscribe.
+var waitingContenders = slices.Concat(contendersNamed(libraries...), contendersNamed(redlatchTwoMethods))
 
 func (b *bench) handOver(ctx context.Context) string {
 	remote := contention{processes: 8, callers: 1, hold: time.Millisecond, delay: networkDelay}
 	delayed := b.measureHandOvers(ctx, b.rounds, remote)
 	two, fifty := b.measureHandOvers(ctx, b.rounds, onLoopback(2)), b.measureHandOvers(ctx, b.rounds, onLoopback(50))
 	local := b.measureHandOvers(ctx, 1, contention{processes: 1, callers: 1000})
-	b.keepMedians("8 processes, 2 ms", delayed)
 
 	return comparisonTable(waitingContenders, "",
 		column{"8 processes, 2 ms: hand-overs/s", delayed, handOversPerSecond},

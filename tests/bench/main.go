@@ -1,5 +1,5 @@
 // Bench compares redlatch with other lock libraries and with the bare Redis clients. It needs Unix and
-// redis-server, and takes about ten minutes. docs/benchmarks.md describes the method.
+// redis-server, and takes about 35 minutes. docs/benchmarks.md describes the method.
 //
 //	go run . -only latency,throughput   # print two sections
 //	go run . -write                     # regenerate the document's tables and the figure's data
@@ -35,6 +35,7 @@ var sections = []section{
 	{"nodes", (*bench).fiveNodes},
 	{"persistence", (*bench).persistence},
 	{"handover", (*bench).handOver},
+	{"waiting", (*bench).waiting},
 	{"held", (*bench).heldLeases},
 	{"faults", (*bench).faults},
 }

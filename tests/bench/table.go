@@ -17,6 +17,8 @@ const (
 	clientTime          metric = "client µs per pair"
 	serverTime          metric = "server µs per pair"
 	medianGap           metric = "p50 gap µs"
+	medianWait          metric = "p50 wait ms"
+	tailWait            metric = "p99 wait ms"
 	handOversPerSecond  metric = "hand-overs/s"
 	fewestGrants        metric = "fewest grants"
 	bytesPerLease       metric = "bytes per lease"
@@ -25,7 +27,7 @@ const (
 )
 
 func (m metric) format(value float64) string {
-	if m == clientTime || m == serverTime {
+	if m == clientTime || m == serverTime || m == medianWait {
 		return fmt.Sprintf("%.1f", value)
 	}
 	return withCommas(value)

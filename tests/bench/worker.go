@@ -18,10 +18,12 @@ type job struct {
 	Addrs     []string
 	TTL       time.Duration // zero selects the library's default
 	Name      string        // of the lock
+	Process   int           // which of a load's processes this is, from 0
 
 	Callers     int
 	Duration    time.Duration
 	Hold, Pause time.Duration
+	Schedule    schedule
 }
 
 // A task is the worker's side of a measurement. It prepares, calls waitForStart, and then sends its
@@ -31,6 +33,7 @@ type task func(ctx context.Context, j job, lock lockFunc) error
 var tasks = map[string]task{
 	"free":    lockFreeNames,
 	"contend": contend,
+	"serve":   serveRequests,
 	"hold":    holdMany,
 	"write":   writeWhileHolding,
 }
