@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/redlatch/redlatch/core"
+	"github.com/redlatch/redlatch/internal/failure"
 	"github.com/redlatch/redlatch/internal/ids"
 )
 
@@ -17,12 +18,7 @@ type obstacle struct {
 }
 
 // errHeldHere is why callers wait for a lock that their queue has just given to another caller.
-var errHeldHere error = heldHereError{}
-
-type heldHereError struct{}
-
-func (heldHereError) Error() string { return "held by this process" }
-func (heldHereError) Unwrap() error { return core.ErrNotAcquired }
+var errHeldHere = failure.WithMessage(core.ErrNotAcquired, "held by this process")
 
 // Refusal returns the error for an attempt that the nodes' replies to [Acquisition.Acquire] have denied. It wraps
 // [core.ErrNotAcquired], and describes the holder or waiter that most of the replies name.
