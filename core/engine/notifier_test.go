@@ -92,11 +92,11 @@ func TestUnsubscribedWaiterPollsSoonerNearTheFront(t *testing.T) {
 		{"first", mutex, nil, 1, 10 * ms},
 		{"eighth", mutex, nil, 8, 60 * ms},
 		{"far back", mutex, nil, 32, 100 * ms},
-		{"reader", reader, nil, 32, 30 * ms},
-		{"writer", writer, nil, 32, 30 * ms},
+		{"reader", reader, nil, 16, 30 * ms},
+		{"writer", writer, nil, 16, 30 * ms},
 		{"the only permit", permitOf(1), nil, 8, 60 * ms},
-		{"one of two permits", permitOf(2), nil, 32, 30 * ms},
-		{"one of many permits", permitOf(1000), nil, 32, 30 * ms},
+		{"one of two permits", permitOf(2), nil, 8, 30 * ms},
+		{"one of many permits", permitOf(1000), nil, 16, 30 * ms},
 		{"MinBusyWait", mutex, &core.Options{MinBusyWait: 40 * ms}, 1, 40 * ms},
 		{"MaxBusyWait", mutex, &core.Options{MaxBusyWait: 10 * ms}, 8, 10 * ms},
 	} {
@@ -107,6 +107,16 @@ func TestUnsubscribedWaiterPollsSoonerNearTheFront(t *testing.T) {
 			want.Equal(t, "delay", fake.Now(), tt.delay)
 		})
 	}
+}
+
+func TestUnsubscribedWaiterBacksOffAfterASlowReply(t *testing.T) {
+	fake.Run(t, func(t *testing.T) {
+		node := fake.NewNode()
+		node.On("acquire",
+			fake.After(20*ms, queuedAt(2)), fake.After(50*ms, queuedAt(2)), fake.After(10*ms, queuedAt(1)), grant)
+		fake.Lock(t, newMutex(t, nil, node.Basic()))
+		want.Equal(t, "attempts", node.Millis("acquire"), []int{0, 20 + 90, 110 + 50 + 100, 260 + 10 + 30})
+	})
 }
 
 func TestUnsubscribedWaiterSlowsDownUnlessItAdvances(t *testing.T) {

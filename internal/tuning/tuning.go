@@ -84,14 +84,17 @@ const (
 	// notified, unless it expects its turn sooner. Ten calls a second do not load the server.
 	UnsubscribedPollInterval = 100 * time.Millisecond
 
-	// ShortestTurn is the least time that such a waiter expects a turn to take: one poll, at the default MinBusyWait.
-	// WaitersPerSharedTurn is how many readers or permits it expects to be served at once. Eight let a backlog of them
-	// drain, and bound the extra polls for one lock to about 2,500 a second, however many processes wait for it.
-	ShortestTurn         = 10 * time.Millisecond
-	WaitersPerSharedTurn = 8
+	// A waiter that cannot be notified expects a hand-over to take MinPolledHandOver, or RoundTripsPerHandOver times as
+	// long as its last poll, and sleeps at least that long. So polls back off when they congest the pool or the server.
+	MinPolledHandOver     = 10 * time.Millisecond
+	RoundTripsPerHandOver = 3
 
-	// StalledPollDivisor makes a waiter that has not advanced for a while expect to wait a third as long again. It is
-	// back at UnsubscribedPollInterval within a second, after about ten extra polls.
+	// MaxServedAtOnce is how many waiters for a shared lock it expects one hand-over to serve. With fewer, a backlog
+	// of readers drains slowly. With four, a lock gets at most about 1,000 extra polls a second.
+	MaxServedAtOnce = 4
+
+	// StalledPollDivisor makes it expect to wait for at least a third of the time since it last advanced. Behind a long
+	// hold, it is back at UnsubscribedPollInterval within a second, after about ten extra polls.
 	StalledPollDivisor = 3
 
 	// HeartbeatInterval is how long a subscription may be silent before it is tested. Waiters poll

@@ -22,7 +22,7 @@ import (
 // Run runs test in virtual time, and fails it if any goroutine outlives it for good.
 //
 // Every random delay is the middle of its range, so that tests can state exact times: retries come after 10, 20,
-// 40 ms and so on, and a waiter polls every 405 ms, or at least every 100 ms without a subscription. That setting is
+// 40 ms and so on, and a waiter polls every 405 ms, or every 10 to 100 ms without a subscription. That setting is
 // global, so tests that use Run must not be parallel.
 func Run(t *testing.T, test func(t *testing.T)) {
 	t.Helper()
