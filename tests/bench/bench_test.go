@@ -56,7 +56,7 @@ func TestGapsAreMeasuredForEveryLibraryThatWaits(t *testing.T) {
 }
 
 // The requests arrive at once, so the median one waits for several others, even if the processes start far apart.
-func TestWaitsCountFromTheScheduledArrival(t *testing.T) {
+func TestWaitsIncludeTheTimeBehindEarlierRequests(t *testing.T) {
 	b := startBench(t)
 	r := b.measureWaits(t.Context(), redlatchVariants, schedule{Seed: 1, Requests: 21, PerSecond: 1e6, Processes: 2})
 	for _, c := range redlatchVariants {

@@ -58,7 +58,7 @@ func main() {
 	write := flag.Bool("write", false, "update these sections in "+documentPath+" and "+figureDataPath)
 	var s settings
 	flag.DurationVar(&s.turn, "turn", time.Second, "how long each contender runs at a time")
-	flag.IntVar(&s.rounds, "rounds", 3, "how many turns each contender gets; tables show the median")
+	flag.IntVar(&s.rounds, "rounds", 3, "how many turns or seeds each contender gets; tables show the median")
 	flag.IntVar(&s.trials, "trials", 5, "how often each library suffers each fault")
 	flag.Parse()
 

@@ -38,17 +38,19 @@ func (b *bench) waiting(ctx context.Context) string {
 	var tables []string
 	for _, perSecond := range []int{20, 50} {
 		experiment, all := fmt.Sprint(perSecond, " requests/s"), make(results)
-		columns := []column{{experiment + ": p50, ms", all, medianWait}, {"p99, ms", all, tailWait}}
+		var bySeed []column
 		for seed := 1; seed <= b.rounds; seed++ {
 			s := schedule{Seed: uint64(seed), Requests: 1000, PerSecond: perSecond, Processes: 8}
 			r := b.measureWaits(ctx, contenders, s)
 			for name, samples := range r {
 				all[name] = append(all[name], samples...)
 			}
-			columns = append(columns, column{fmt.Sprint("p99, seed ", seed), r, tailWait})
+			bySeed = append(bySeed, column{fmt.Sprint("p99, seed ", seed), r, tailWait})
 		}
 		b.keepMedians(experiment, all)
-		tables = append(tables, comparisonTable(contenders, "", columns...))
+
+		medians := []column{{experiment + ": p50, ms", all, medianWait}, {"p99, ms", all, tailWait}}
+		tables = append(tables, comparisonTable(contenders, "", slices.Concat(medians, bySeed)...))
 	}
 	return strings.Join(tables, "\n")
 }
