@@ -81,6 +81,11 @@ func TestUnsubscribedWaiterPollsSoonerNearTheFront(t *testing.T) {
 	permitOf := func(limit int) newLock {
 		return func(e *engine.Engine) core.Locker { return semaphore.New(e, "s", limit).Locker() }
 	}
+	withoutCapacity := func(e *engine.Engine) core.Locker {
+		spec := redlock.MutexSpec()
+		spec.Capacity, spec.Weight = 0, 0
+		return e.NewResource(&spec, "m")
+	}
 
 	for _, tt := range []struct {
 		name     string
@@ -97,6 +102,7 @@ func TestUnsubscribedWaiterPollsSoonerNearTheFront(t *testing.T) {
 		{"the only permit", permitOf(1), nil, 8, 60 * ms},
 		{"one of two permits", permitOf(2), nil, 8, 30 * ms},
 		{"one of many permits", permitOf(1000), nil, 16, 30 * ms},
+		{"a custom kind without a capacity", withoutCapacity, nil, 8, 60 * ms},
 		{"MinBusyWait", mutex, &core.Options{MinBusyWait: 40 * ms}, 1, 40 * ms},
 		{"MaxBusyWait", mutex, &core.Options{MaxBusyWait: 10 * ms}, 8, 10 * ms},
 	} {
