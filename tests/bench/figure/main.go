@@ -46,9 +46,13 @@ var libraries = []struct{ label, contender string }{
 type panel struct {
 	title, subtitle    string
 	experiment, metric string
-	format             string  // of the label beside each bar
-	unit               float64 // the label shows the value divided by this
+	format             string                // of the label beside each bar
+	convert            func(float64) float64 // turns the metric into the time that is shown
 }
+
+func unchanged(value float64) float64        { return value }
+func microsToMillis(micros float64) float64  { return micros / 1000 }
+func rateToMicros(perSecond float64) float64 { return 1e6 / perSecond }
 
 // A group is a grid of panels under a heading.
 type group struct {
@@ -56,25 +60,17 @@ type group struct {
 	panels        []panel
 }
 
-const contended = "8 processes, 2 ms"
-
 var groups = []group{
-	{"Cost", "Mutexes on one server. Shorter is better unless noted. Each panel has its own scale.", []panel{
-		{"One caller, loopback", "time to lock and release", "one caller", "p50 µs", "%.0f µs", 1},
-		{"64 callers, loopback", "locks per second (longer is better)", "64 callers", "pairs/s", "%.0fk", 1000},
-		{"64 callers: server", "CPU time per lock", "64 callers", "server µs per pair", "%.1f µs", 1},
-		{"One caller, Redis 2 ms away", "time to lock and release", "one caller, 2 ms", "p50 µs", "%.1f ms", 1000},
-		{"8 processes, one lock, 2 ms away", "grants per second (longer is better)", contended, "hand-overs/s", "%.0f", 1},
-		{"The same: the unluckiest process", "its grants in 3 s (longer is fairer)", contended, "fewest grants", "%.0f", 1},
+	{"Free locks", "Mutexes on one server. Shorter is always better. Each panel has its own scale.", []panel{
+		{"One caller, loopback", "time to lock and release", "one caller", "p50 µs", "%.0f µs", unchanged},
+		{"One caller, Redis 2 ms away", "time to lock and release", "one caller, 2 ms", "p50 µs", "%.1f ms", microsToMillis},
+		{"64 callers, loopback", "time per lock (1 ÷ throughput)", "64 callers", "pairs/s", "%.0f µs", rateToMicros},
 	}},
-	{"Faults", "Shorter is better. Usual TTLs: redlatch and redislock 30 s, redsync 8 s, rueidislock 5 s.", []panel{
-		{"Holder killed, all TTLs 2 s", "time to the next holder (about one TTL)",
-			"Holder killed", "takeover s", "%.1f s", 1},
-		{"Holder partitioned", "time with two holders", "Holder partitioned", "two holders s", "%.2f s", 1},
-		{"Holder paused", "stale writes that fencing cannot reject", "Holder paused", "unfenced writes", "%.1f", 1},
-		{"Key deleted", "time with two holders", "Key deleted", "two holders s", "%.2f s", 1},
-		{"Server restarts empty", "time with two holders", "Server restarts empty", "two holders s", "%.2f s", 1},
-		{"Failover loses the lock", "time with two holders", "Address moves, lock lost", "two holders s", "%.2f s", 1},
+	{"Busy locks", "Each library has its usual TTL: redlatch and redislock 30 s, redsync 8 s, rueidislock 5 s.", []panel{
+		{"50 requests a second, 2 ms away", "p99 wait; 8 processes, holds of 10 ms",
+			"50 requests/s", "p99 wait ms", "%.0f ms", unchanged},
+		{"Holder partitioned", "time with two holders", "Holder partitioned", "two holders s", "%.2f s", unchanged},
+		{"Server restarts empty", "time with two holders", "Server restarts empty", "two holders s", "%.2f s", unchanged},
 	}},
 }
 
@@ -151,7 +147,7 @@ func drawFigure(w io.Writer) error {
 }
 
 func drawHeading(c draw.Canvas, g group, top vg.Length) {
-	const noteIndent, noteDrop, ruleDrop = 70, 5, 25
+	const noteIndent, noteDrop, ruleDrop = 110, 5, 25
 	c.FillText(bold(textStyle(18, ink)), vg.Point{X: margin, Y: top}, g.heading)
 	c.FillText(textStyle(13, faintInk), vg.Point{X: margin + noteIndent, Y: top - noteDrop}, g.note)
 	c.StrokeLine2(draw.LineStyle{Color: peerColor, Width: 1}, margin, top-ruleDrop, figureWidth-margin, top-ruleDrop)
@@ -164,16 +160,14 @@ func drawPanel(c draw.Canvas, p panel, data measurements) error {
 	chart := plot.New()
 	var names []string
 	for i, library := range slices.Backward(libraries) {
-		metrics := data[p.experiment][library.contender]
-		value, ok := metrics[p.metric]
+		measured, ok := data[p.experiment][library.contender][p.metric]
 		if !ok {
 			return fmt.Errorf("there is no measurement for %s; run its section again", library.label)
 		}
 
-		label, fill := fmt.Sprintf(p.format, value/p.unit), peerColor
-		if metrics["share with no holder"] == 1 {
-			label = "0, but the waiter hangs"
-		} else if value == 0 {
+		value := p.convert(measured)
+		label, fill := fmt.Sprintf(p.format, value), peerColor
+		if value == 0 {
 			label = "0"
 		}
 		if i == 0 {
@@ -185,7 +179,7 @@ func drawPanel(c draw.Canvas, p panel, data measurements) error {
 		names = append(names, library.label)
 	}
 
-	const roomForLabels = 1.45
+	const roomForLabels = 1.55
 	chart.X.Min, chart.X.Max = 0, chart.X.Max*roomForLabels
 	if chart.X.Max == 0 {
 		chart.X.Max = 1
