@@ -84,6 +84,27 @@ func (term *terminal) await(text string) (skipped string) {
 	return skipped
 }
 
+// suspend presses Ctrl-Z, and waits for the shell's prompt. The job's first process must be redlatch.
+//
+// For a moment after the command starts, redlatch is still in the job's process group. Ctrl-Z would then stop it
+// directly, and the guardian's SIGSTOP could arrive after an immediate fg. So suspend waits for that moment to pass.
+func (term *terminal) suspend() {
+	term.t.Helper()
+	job, err := unix.IoctlGetInt(int(term.tty.Fd()), unix.TIOCGPGRP)
+	check(term.t, err)
+	hasLeft := poll(func() bool {
+		group, err := unix.Getpgid(job)
+		return err == nil && group != job
+	})
+	if !hasLeft {
+		term.t.Fatalf("redlatch did not leave the job's process group:\n%s", &term.screen)
+	}
+
+	term.send(ctrlZ)
+	term.await("Stopped")
+	term.await(prompt)
+}
+
 // interrupt presses Ctrl-C, and checks that the shell's job has ended because of it.
 func (term *terminal) interrupt() {
 	term.t.Helper()
@@ -126,9 +147,7 @@ func TestCtrlZSuspendsJobAndFgResumesIt(t *testing.T) {
 	for _, redirection := range []string{"", "</dev/null"} {
 		term := sh.interactive("redlatch run job -- ./reader " + redirection)
 		term.await("started")
-		term.send(ctrlZ)
-		term.await("Stopped")
-		term.await(prompt)
+		term.suspend()
 
 		term.send("fg\n")
 		term.await("./reader")
