@@ -346,7 +346,7 @@ func testOwnedWaiting(e *env) {
 	e.release(lease)
 	e.must(receive(e, "the owner to get the lock", acquired), "Acquire")
 
-	// Any sooner, this waiter could overtake the owner, whose request may have reached only one node.
+	// If this waiter arrived earlier, it could overtake the owner, whose request may have reached only one node.
 	locked := e.enqueue(last, last.Mutex("owned"))
 
 	var held *owned.HeldError

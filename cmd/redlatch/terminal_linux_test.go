@@ -86,8 +86,8 @@ func (term *terminal) await(text string) (skipped string) {
 
 // suspend presses Ctrl-Z, and waits for the shell's prompt. The job's first process must be redlatch.
 //
-// For a moment after the command starts, redlatch is still in the job's process group. Ctrl-Z would then stop it
-// directly, and the guardian's SIGSTOP could arrive after an immediate fg. So suspend waits for that moment to pass.
+// Just after the command starts, redlatch is still in the job's process group. Ctrl-Z would then stop it
+// directly, and the guardian's SIGSTOP could arrive after an immediate fg. So suspend waits until it has left.
 func (term *terminal) suspend() {
 	term.t.Helper()
 	job, err := unix.IoctlGetInt(int(term.tty.Fd()), unix.TIOCGPGRP)

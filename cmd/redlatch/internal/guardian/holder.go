@@ -148,7 +148,8 @@ func (g *Guardian) updateDeadline(validUntil func() time.Time) {
 }
 
 // leaveJob moves the holder out of the process group that the command has joined. Otherwise the command would
-// get a Ctrl-C twice: once from the terminal, and once forwarded.
+// get a Ctrl-C twice: once from the terminal, and once forwarded. Until then Ctrl-Z stops the holder twice, so the
+// shell may report the job as stopped again after an immediate fg.
 func (g *Guardian) leaveJob() {
 	if g.setup.JobGroup != 0 {
 		_ = syscall.Setpgid(0, g.pid)
