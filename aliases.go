@@ -100,7 +100,7 @@ var (
 	ErrOverdue     = core.ErrOverdue     // with ErrLost: the limit of HoldAtMost was reached
 	ErrRevoked     = core.ErrRevoked     // with ErrLost: an operator revoked the lease
 	ErrReleased    = core.ErrReleased    // the cause of a released lease's context
-	ErrTimeout     = core.ErrTimeout     // inside a NodeError: the node did not reply in time
+	ErrNoReply     = core.ErrNoReply     // inside a NodeError: the node did not reply in time
 	ErrDeadlock    = core.ErrDeadlock    // Lock would wait for a lease in its own context
 	ErrInvalid     = core.ErrInvalid     // an option or argument is wrong
 	ErrClosed      = core.ErrClosed      // the provider, or a node's client, has been closed

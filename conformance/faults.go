@@ -198,7 +198,7 @@ func testStallLeavesThePoolAlone(e *env) {
 
 	p.Stall(proxy.Both)
 	_, err := us.Mutex("mutex").TryLock(e.ctx)
-	e.wantError(err, redlatch.ErrTimeout, "TryLock while the server hangs")
+	e.wantError(err, redlatch.ErrNoReply, "TryLock while the server hangs")
 	time.Sleep(200 * time.Millisecond) // TryLock does not wait for the adapter to notice the timeout
 	p.Resume()
 	e.eventually(nil, "locking after the server has recovered", func() error { return us.Ping(e.ctx) })

@@ -51,8 +51,9 @@ var (
 	// Redis client has.
 	ErrClosed = errors.New("closed")
 
-	// ErrTimeout is wrapped by a [NodeError] when the node did not reply in time.
-	ErrTimeout = errors.New("no reply")
+	// ErrNoReply is wrapped by a [NodeError] when the node did not reply in time. A wait for another holder
+	// that times out is ErrNotAcquired instead.
+	ErrNoReply = errors.New("no reply")
 )
 
 // Adapters wrap these errors to report what their client's errors mean; see [Scripter].

@@ -164,7 +164,7 @@ func TestCloseWaitsAtMostTheTimeout(t *testing.T) {
 		eng := fake.NewEngine(t, nil, node)
 		tryLockMany(t, eng, "m", 3)
 
-		want.ErrorIs(t, eng.Close(), core.ErrTimeout)
+		want.ErrorIs(t, eng.Close(), core.ErrNoReply)
 		want.Equal(t, "time taken", fake.Now(), 3*time.Second)
 	})
 }

@@ -29,7 +29,7 @@ func TestErrorsOfLock(t *testing.T) {
 		keys     = `["m" "m{m}:redlatch:state" "m{m}:redlatch:queue" "m{m}:redlatch:waiters" "m{m}:redlatch:tombstones"]`
 	)
 	sentinels := []error{
-		core.ErrNotAcquired, core.ErrInvalid, core.ErrClosed, core.ErrTimeout, core.ErrLost, context.DeadlineExceeded,
+		core.ErrNotAcquired, core.ErrInvalid, core.ErrClosed, core.ErrNoReply, core.ErrLost, context.DeadlineExceeded,
 	}
 
 	for name, tt := range map[string]struct {
@@ -48,14 +48,14 @@ func TestErrorsOfLock(t *testing.T) {
 		},
 		"no reply before the context ends": {
 			fake.Hang, time.Second, "context deadline exceeded after 1s: " + node0 + "no reply within 1s",
-			[]error{core.ErrTimeout, context.DeadlineExceeded}, observe.Outage,
+			[]error{core.ErrNoReply, context.DeadlineExceeded}, observe.Outage,
 		},
 		"no reply": {
-			fake.Hang, time.Minute, node0 + "no reply within 3s", []error{core.ErrTimeout}, observe.Outage,
+			fake.Hang, time.Minute, node0 + "no reply within 3s", []error{core.ErrNoReply}, observe.Outage,
 		},
 		"the Redis client times out": {
 			fake.Reply(fmt.Errorf("read: %w", context.DeadlineExceeded)), time.Minute,
-			node0 + "no reply: read: context deadline exceeded", []error{core.ErrTimeout}, observe.Outage,
+			node0 + "no reply: read: context deadline exceeded", []error{core.ErrNoReply}, observe.Outage,
 		},
 		"closed Redis client": {
 			fake.Reply(core.ErrClosed), time.Minute, node0 + "closed", []error{core.ErrClosed}, observe.Outage,
@@ -119,7 +119,7 @@ func TestDeniedCommandIsNamed(t *testing.T) {
 func TestNodeErrorTemporary(t *testing.T) {
 	for err, temporary := range map[error]bool{
 		io.EOF:                          true,
-		core.ErrTimeout:                 true,
+		core.ErrNoReply:                 true,
 		errors.New("LOADING the data"):  true,
 		errors.New("WRONGPASS invalid"): false,
 		errors.New("WRONGTYPE of key"):  false,

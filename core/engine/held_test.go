@@ -198,7 +198,7 @@ func TestConfirmTimesOutBehindAutomaticExtensions(t *testing.T) {
 		fake.Sleep(11 * time.Second)
 
 		start := time.Now()
-		want.ErrorIs(t, lease.Confirm(t.Context()), core.ErrTimeout)
+		want.ErrorIs(t, lease.Confirm(t.Context()), core.ErrNoReply)
 		want.Equal(t, "duration of Confirm", time.Since(start), 3*time.Second)
 	})
 }

@@ -46,7 +46,7 @@ func TestRunWaitsOnlyBrieflyForAMinority(t *testing.T) {
 		results, err := runScript(t.Context(), t, engine.RunRequest{}, nodes...)
 
 		want.NoError(t, err)
-		want.ErrorIs(t, results[2].Err, core.ErrTimeout)
+		want.ErrorIs(t, results[2].Err, core.ErrNoReply)
 		want.Equal(t, "time taken", fake.Now(), tuning.SchedulingGrace)
 	})
 }

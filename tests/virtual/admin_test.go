@@ -197,17 +197,17 @@ func TestInspectNeedsAMajority(t *testing.T) {
 		lease, operator := w.lock(w.newProcess().mutex()), w.newProcess()
 		operator.conns[0].link.Cut(true)
 		state := w.inspect(operator.mutex())
-		w.wantError(state.Err, errNode, redlatch.ErrTimeout)
+		w.wantError(state.Err, errNode, redlatch.ErrNoReply)
 		wantEqual(w, "the state",
 			fmt.Sprint(state.Held, state.Nodes, state.Holders[0].Token), fmt.Sprint(true, 2, lease.Token()))
 
 		operator.conns[1].link.Cut(true)
 		_, err := admin.Inspect(w.ctx, operator.mutex())
-		w.wantError(err, errNode, redlatch.ErrTimeout)
+		w.wantError(err, errNode, redlatch.ErrNoReply)
 		_, err = admin.Inspect(w.withTimeout(time.Second), operator.mutex())
-		w.wantError(err, context.DeadlineExceeded, errNode, redlatch.ErrTimeout)
-		w.wantError(admin.RequestRelease(w.ctx, operator.mutex()), errNode, redlatch.ErrTimeout)
-		w.wantError(admin.Revoke(w.ctx, operator.mutex(), "an ID"), errNode, redlatch.ErrTimeout)
+		w.wantError(err, context.DeadlineExceeded, errNode, redlatch.ErrNoReply)
+		w.wantError(admin.RequestRelease(w.ctx, operator.mutex()), errNode, redlatch.ErrNoReply)
+		w.wantError(admin.Revoke(w.ctx, operator.mutex(), "an ID"), errNode, redlatch.ErrNoReply)
 	})
 }
 

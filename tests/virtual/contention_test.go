@@ -332,7 +332,7 @@ func TestCallersThatTimeOutTogetherBlameSilentNodes(t *testing.T) {
 		w.wantFree(p.mutex())
 		w.eachNode((*node).Pause)
 		for _, err := range w.streamCallers(100, fewRoundTrips, 500*ms, p.mutex()) {
-			w.wantError(err, redlatch.ErrNotRun, errNode, redlatch.ErrTimeout, context.DeadlineExceeded)
+			w.wantError(err, redlatch.ErrNotRun, errNode, redlatch.ErrNoReply, context.DeadlineExceeded)
 		}
 	})
 }

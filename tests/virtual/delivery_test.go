@@ -163,7 +163,7 @@ func TestCanceledAttemptLeavesNothingBehind(t *testing.T) {
 				for _, call := range []func(context.Context) (*redlatch.Lease, error){lock.Lock, lock.TryLock} {
 					start := time.Now()
 					_, err := call(w.withTimeout(fewRoundTrips))
-					w.wantError(err, context.DeadlineExceeded, errNode, redlatch.ErrTimeout)
+					w.wantError(err, context.DeadlineExceeded, errNode, redlatch.ErrNoReply)
 					wantEqual(w, "the time that the call took", time.Since(start), fewRoundTrips)
 
 					time.Sleep(100 * ms)
@@ -184,7 +184,7 @@ func TestTryLockIsNotRefusedByItsOwnCanceledAttempt(t *testing.T) {
 		for _, call := range []func(context.Context) (*redlatch.Lease, error){lock.Lock, lock.TryLock} {
 			p.inject("acquire", once, delayReply(50*ms))
 			_, err := call(w.withTimeout(fewRoundTrips))
-			w.wantError(err, context.DeadlineExceeded, errNode, redlatch.ErrTimeout)
+			w.wantError(err, context.DeadlineExceeded, errNode, redlatch.ErrNoReply)
 			w.wantFree(k.rival(p))
 		}
 	})
@@ -235,7 +235,7 @@ func TestAttemptThatTimedOutIsReleasedWhenTheNodesResume(t *testing.T) {
 		p := w.newProcess()
 		w.wantFree(k.lock(p))
 		w.eachNode((*node).Pause)
-		w.wantError(w.tryLockError(k.lock(p)), errNode, redlatch.ErrTimeout)
+		w.wantError(w.tryLockError(k.lock(p)), errNode, redlatch.ErrNoReply)
 
 		time.Sleep(time.Second)
 		w.eachNode((*node).Resume)
@@ -299,11 +299,11 @@ func TestOwnedReleaseWaitsForStalledNodesOnlyUntilItsContextEnds(t *testing.T) {
 
 		var err error
 		took := timed(func() { err = p.owned().Release(w.canceled(), "alice") })
-		w.wantError(err, context.Canceled, errNode, redlatch.ErrTimeout)
+		w.wantError(err, context.Canceled, errNode, redlatch.ErrNoReply)
 		wantBetween(w, "the time with an ended context", took, tuning.SchedulingGrace, 2*tuning.SchedulingGrace)
 
 		took = timed(func() { err = p.owned().Release(w.withTimeout(time.Second), "alice") })
-		w.wantError(err, context.DeadlineExceeded, errNode, redlatch.ErrTimeout)
+		w.wantError(err, context.DeadlineExceeded, errNode, redlatch.ErrNoReply)
 		wantEqual(w, "the time with a deadline", took, time.Second)
 	})
 }
@@ -332,7 +332,7 @@ func TestReleaseWaitsForStalledNodesUntilTimeout(t *testing.T) {
 
 		lease = w.lock(p.mutex())
 		w.eachNode((*node).Pause)
-		took = timed(func() { w.wantError(lease.Release(w.ctx), errNode, redlatch.ErrTimeout) })
+		took = timed(func() { w.wantError(lease.Release(w.ctx), errNode, redlatch.ErrNoReply) })
 		wantBetween(w, "the time until Release gave up", took, timeout, timeout+fewRoundTrips)
 	})
 }

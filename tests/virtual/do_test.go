@@ -190,7 +190,7 @@ var doOutcomes = []struct {
 	{
 		name:    "the nodes do not reply",
 		setUp:   func(c *doCall) { c.p.partition() },
-		outcome: notRun, want: []error{redlatch.ErrNotRun, errNode, redlatch.ErrTimeout},
+		outcome: notRun, want: []error{redlatch.ErrNotRun, errNode, redlatch.ErrNoReply},
 	},
 	{
 		name:    "the provider is closed",

@@ -141,7 +141,7 @@ func TestInterruptedCallBlamesOnlySilentNodes(t *testing.T) {
 		w.nodes[2].Pause()
 
 		_, err := p.mutex().Lock(w.withTimeout(time.Second))
-		w.wantError(err, context.DeadlineExceeded, errNode, redlatch.ErrTimeout)
+		w.wantError(err, context.DeadlineExceeded, errNode, redlatch.ErrNoReply)
 		w.wantMessage(err, "node 1", "node 2")
 		wantEqual(w, "node 0 is blamed", strings.Contains(err.Error(), "node 0"), false)
 	})
@@ -165,7 +165,7 @@ func TestShortLeaseBlamesAHungNode(t *testing.T) {
 		defer w.nodes[0].Resume()
 
 		w.awaitEnd(lease)
-		w.wantError(context.Cause(lease.Context()), redlatch.ErrLost, errNode, redlatch.ErrTimeout)
+		w.wantError(context.Cause(lease.Context()), redlatch.ErrLost, errNode, redlatch.ErrNoReply)
 	})
 }
 

@@ -228,7 +228,7 @@ func TestSlowMarkDoesNotCount(t *testing.T) {
 		w.longestTTL = 20 * time.Minute
 		p := w.newProcessWith(redlatch.Options{Expiry: 10 * time.Minute, Timeout: 2 * time.Minute})
 		p.inject("mark", always, delayReply(tuning.MarkTTL))
-		w.wantError(w.tryLockError(p.mutex()), errNode, redlatch.ErrTimeout)
+		w.wantError(w.tryLockError(p.mutex()), errNode, redlatch.ErrNoReply)
 		wantEqual(w, "acquire calls", p.calls("acquire"), 0)
 	})
 }

@@ -65,7 +65,7 @@ func TestDeadlineMovesOnlyWhenAMajorityHasConfirmed(t *testing.T) {
 		p.conns[1].link.Cut(true)
 		w.awaitEnd(lease)
 		wantEqual(w, "the end of the lease", time.Now(), deadline)
-		w.wantEnded(lease, redlatch.ErrLost, errNode, redlatch.ErrTimeout)
+		w.wantEnded(lease, redlatch.ErrLost, errNode, redlatch.ErrNoReply)
 	})
 }
 
@@ -74,7 +74,7 @@ func TestGrantWithLessThanMinValidityIsRejected(t *testing.T) {
 		p := w.newProcessWith(redlatch.Options{Expiry: time.Second, MinValidity: 900 * ms})
 		remove := p.inject("acquire", always, delayReply(100*ms))
 		err := w.tryLockError(k.lock(p))
-		w.wantError(err, errNode, redlatch.ErrTimeout)
+		w.wantError(err, errNode, redlatch.ErrNoReply)
 		w.wantMessage(err, "MinValidity")
 		w.wantNoKeys()
 
@@ -89,7 +89,7 @@ func TestGrantThatArrivesAfterASuspensionIsRejected(t *testing.T) {
 		p := w.newProcess()
 		p.inject("acquire", always, delayReply(50*ms))
 		time.AfterFunc(25*ms, func() { p.machine.Step(time.Hour) })
-		w.wantError(w.tryLockError(k.lock(p)), errNode, redlatch.ErrTimeout)
+		w.wantError(w.tryLockError(k.lock(p)), errNode, redlatch.ErrNoReply)
 	})
 }
 
@@ -113,7 +113,7 @@ func TestPartitionedHolderStopsBeforeTheNextOneStarts(t *testing.T) {
 			deadline := lease.ValidUntil()
 			w.awaitEnd(lease)
 			wantEqual(w, "the end of the lease", time.Now(), deadline)
-			w.wantEnded(lease, redlatch.ErrLost, errNode, redlatch.ErrTimeout)
+			w.wantEnded(lease, redlatch.ErrLost, errNode, redlatch.ErrNoReply)
 			w.wantWaiting(next)
 
 			// If the nodes ran an extension whose reply was lost, they keep the lock for one more cadence of 1 s.
@@ -325,8 +325,8 @@ func TestConfirmSendsARequestToTheNodes(t *testing.T) {
 		lease := w.lock(k.lock(p))
 
 		heal := p.partition()
-		w.wantError(lease.Confirm(w.ctx), errNode, redlatch.ErrTimeout)
-		w.wantError(lease.Confirm(w.withTimeout(fewRoundTrips)), context.DeadlineExceeded, errNode, redlatch.ErrTimeout)
+		w.wantError(lease.Confirm(w.ctx), errNode, redlatch.ErrNoReply)
+		w.wantError(lease.Confirm(w.withTimeout(fewRoundTrips)), context.DeadlineExceeded, errNode, redlatch.ErrNoReply)
 		w.wantLive(lease)
 		heal()
 

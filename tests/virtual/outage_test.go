@@ -178,7 +178,7 @@ func TestGrantThatAPauseHasUsedUpIsRejected(t *testing.T) {
 		p := w.newProcess()
 		p.inject("acquire", once, pauseProcess(p, 4*time.Second, fewRoundTrips))
 		err := w.tryOnce(p, k)
-		w.wantError(err, errNode, redlatch.ErrTimeout)
+		w.wantError(err, errNode, redlatch.ErrNoReply)
 		w.wantMessage(err, "this process was paused for up to 4", "MinValidity")
 
 		// A slow node is still blamed after that.
@@ -214,8 +214,8 @@ func TestOutageOnABusyLockIsNotContention(t *testing.T) {
 
 		w.nodes[minority].Pause()
 		time.Sleep(maxPoll)
-		w.wantError(lockError(w.withTimeout(300*ms), p, k), context.DeadlineExceeded, errNode, redlatch.ErrTimeout)
-		w.wantError(lockError(w.withTimeout(time.Minute), p, k), errNode, redlatch.ErrTimeout)
+		w.wantError(lockError(w.withTimeout(300*ms), p, k), context.DeadlineExceeded, errNode, redlatch.ErrNoReply)
+		w.wantError(lockError(w.withTimeout(time.Minute), p, k), errNode, redlatch.ErrNoReply)
 	}, 1, 3)
 }
 
@@ -233,7 +233,7 @@ func TestHungShardOfABusyLockIsNotContention(t *testing.T) {
 		w.nodes[0].Pause()
 		time.Sleep(time.Second)
 		w.wantFree(p.Mutex(cluster.namesOn(1, 1)[0]))
-		w.wantError(call.result(time.Second), context.DeadlineExceeded, errNode, redlatch.ErrTimeout)
+		w.wantError(call.result(time.Second), context.DeadlineExceeded, errNode, redlatch.ErrNoReply)
 	})
 }
 
@@ -251,7 +251,7 @@ func TestOutageIsNoticedAlthoughWaitersComeAndGo(t *testing.T) {
 			errs[i] = errorOf(w.withTTL(p.mutex(), time.Minute+delay).Lock(w.withTimeout(150 * ms)))
 		})
 		w.wantError(errs[0], context.DeadlineExceeded, redlatch.ErrNotAcquired)
-		w.wantError(errs[5], context.DeadlineExceeded, errNode, redlatch.ErrTimeout)
+		w.wantError(errs[5], context.DeadlineExceeded, errNode, redlatch.ErrNoReply)
 	})
 }
 

@@ -55,9 +55,9 @@ func TestSemaphoreUsesOnlyTheFirstNode(t *testing.T) {
 
 		w.nodes[0].Pause()
 		_, err = p.semaphore(2).TryAcquire(w.ctx)
-		w.wantError(err, errNode, redlatch.ErrTimeout)
+		w.wantError(err, errNode, redlatch.ErrNoReply)
 		_, err = p.semaphore(2).Available(w.ctx)
-		w.wantError(err, errNode, redlatch.ErrTimeout)
+		w.wantError(err, errNode, redlatch.ErrNoReply)
 	})
 }
 

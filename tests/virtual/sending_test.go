@@ -235,7 +235,7 @@ func TestExhaustedPoolIsRetriedUntilTimeout(t *testing.T) {
 		w.wantFree(p.mutex())
 
 		p.inject("acquire", always, failWith(core.ErrPoolExhausted))
-		w.wantError(w.tryLockError(p.mutex()), errNode, redlatch.ErrTimeout, core.ErrPoolExhausted)
+		w.wantError(w.tryLockError(p.mutex()), errNode, redlatch.ErrNoReply, core.ErrPoolExhausted)
 		wantEqual(w, "releases", p.calls("release"), 2) // one for each wantFree, and none for the attempt that was never sent
 	})
 }

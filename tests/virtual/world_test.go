@@ -253,7 +253,7 @@ var errWork = errors.New("the work failed")
 
 var knownErrors = []error{
 	redlatch.ErrNotAcquired, redlatch.ErrNotRun, redlatch.ErrLost, redlatch.ErrExpired, redlatch.ErrOverdue,
-	redlatch.ErrRevoked, redlatch.ErrReleased, redlatch.ErrTimeout, redlatch.ErrDeadlock, redlatch.ErrInvalid,
+	redlatch.ErrRevoked, redlatch.ErrReleased, redlatch.ErrNoReply, redlatch.ErrDeadlock, redlatch.ErrInvalid,
 	redlatch.ErrClosed, core.ErrPoolExhausted, owned.ErrNotLocked, context.Canceled, context.DeadlineExceeded,
 	errNode, errWork,
 }

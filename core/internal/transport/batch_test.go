@@ -173,7 +173,7 @@ func TestBatchIsNotSentAgainAtItsDeadline(t *testing.T) {
 		server := &socketDeadlines{}
 		node := newNode(t, &core.Options{Timeout: 500 * ms}, server)
 		for range 20 { // the two timers fire in random order
-			want.ErrorIs(t, callErr(t, node), core.ErrTimeout)
+			want.ErrorIs(t, callErr(t, node), core.ErrNoReply)
 		}
 		want.Equal(t, "calls after their deadline", server.lateCalls.Load(), 0)
 	})
@@ -195,7 +195,7 @@ func TestExhaustedPoolIsRetriedUntilTheTimeout(t *testing.T) {
 		server.On("work", fake.Reply(core.ErrPoolExhausted))
 		result := call(t, newNode(t, nil, server))
 
-		want.ErrorIs(t, result.Err, core.ErrTimeout, core.ErrPoolExhausted)
+		want.ErrorIs(t, result.Err, core.ErrNoReply, core.ErrPoolExhausted)
 		want.Equal(t, "sends", server.Millis("work"), []int{0, 1000, 2000})
 		want.Equal(t, "MayHaveRun", result.MayHaveRun, false)
 	})
@@ -211,7 +211,7 @@ func TestCallTimesOut(t *testing.T) {
 			server.On("work", reply)
 			err := callErr(t, newNode(t, &core.Options{Timeout: 500 * ms}, server))
 
-			want.ErrorIs(t, err, core.ErrTimeout)
+			want.ErrorIs(t, err, core.ErrNoReply)
 			want.ErrorIsNot(t, err, context.DeadlineExceeded, context.Canceled)
 			want.Equal(t, "time taken", fake.Now(), 500*ms)
 		})
@@ -224,7 +224,7 @@ func TestQueuedCallsFailWithASilentServer(t *testing.T) {
 		node := newNode(t, nil, server)
 		occupyAllSlots(t, node, server, fake.Hang)
 
-		want.ErrorIs(t, send(t, node, "queued").wait().Err, core.ErrTimeout)
+		want.ErrorIs(t, send(t, node, "queued").wait().Err, core.ErrNoReply)
 		want.Equal(t, "time taken", fake.Now(), 3*time.Second)
 	})
 }

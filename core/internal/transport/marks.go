@@ -49,7 +49,7 @@ func (m *marks) verify(ctx context.Context, n *Node) error {
 		m.duplicate.CompareAndSwap(nil, n.Wrap(err))
 		return err
 	case !n.group.markIsFresh(start):
-		return fmt.Errorf("%w in time to tell the node apart from the others", core.ErrTimeout)
+		return fmt.Errorf("%w in time to tell the node apart from the others", core.ErrNoReply)
 	}
 
 	m.mu.Lock()

@@ -70,7 +70,7 @@ func TestCallTimesOutInAProcessThatKeepsPausing(t *testing.T) {
 		want.NoError(t, node.LatestFailure())
 		want.Equal(t, "time of the last retransmission", server.Last("work").At, 5*time.Second)
 
-		want.ErrorIs(t, p.wait().Err, core.ErrTimeout)
+		want.ErrorIs(t, p.wait().Err, core.ErrNoReply)
 		want.Equal(t, "time taken", fake.Now(), 6*time.Second)
 	})
 }
@@ -85,7 +85,7 @@ func TestPausesAddAtMostOneTimeoutToACallWithItsOwnDeadline(t *testing.T) {
 
 		c := newCall(t, "key")
 		c.Deadline = time.Now().Add(10 * time.Second)
-		want.ErrorIs(t, start(newNode(t, nil, server), c).wait().Err, core.ErrTimeout)
+		want.ErrorIs(t, start(newNode(t, nil, server), c).wait().Err, core.ErrNoReply)
 		want.Equal(t, "time taken", fake.Now(), 13*time.Second)
 	})
 }
@@ -120,7 +120,7 @@ func TestUnansweredCheckIsForgottenEvenAfterAPause(t *testing.T) {
 		node := newNode(t, nil, server)
 		pauseAfter(ms, server)
 
-		want.ErrorIs(t, node.SendAndWait(transport.CheckLane, newCall(t, "key")).Err, core.ErrTimeout)
+		want.ErrorIs(t, node.SendAndWait(transport.CheckLane, newCall(t, "key")).Err, core.ErrNoReply)
 		want.Equal(t, "sends", server.Count("work"), 1)
 		want.Equal(t, "time for which the node has owed a response", node.UnresponsiveFor(), 0)
 	})
