@@ -1,8 +1,8 @@
 // Package observe reports what a program's locks are doing: which calls wait and for how long, which
 // nodes fail, and why a lease was lost.
 //
-// An observer is a function that receives each [Event]. [Log] returns one that writes to a log, the
-// otel module provides one for traces and metrics, and [Combine] joins several:
+// An observer is a function that receives each [Event]. [Log] returns one that writes to a log, module
+// contrib/redlatchotel provides one for traces and metrics, and [Combine] joins several:
 //
 //	locks, err := redlatch.New(&redlatch.Options{Observer: observe.Log(slog.Default())}, nodes...)
 //

@@ -1,5 +1,5 @@
 // Package monitoring has the setup that docs/monitoring.md shows. Its tests run a service with it, and check the
-// alerts and the dashboard of contrib/otel against what Prometheus sees of that service.
+// alerts and the dashboard of contrib/redlatchotel against what Prometheus sees of that service.
 package monitoring
 
 import (
@@ -11,7 +11,7 @@ import (
 	otelprometheus "go.opentelemetry.io/otel/exporters/prometheus"
 	"go.opentelemetry.io/otel/sdk/metric"
 
-	"github.com/redlatch/redlatch/contrib/otel"
+	"github.com/redlatch/redlatch/contrib/redlatchotel"
 	"github.com/redlatch/redlatch/observe"
 )
 
@@ -24,7 +24,7 @@ func newObserver(mux *http.ServeMux) (func(observe.Event), error) {
 	}
 	mux.Handle("GET /metrics", promhttp.HandlerFor(registry, promhttp.HandlerOpts{}))
 
-	return otel.New(&otel.Options{
+	return redlatchotel.New(&redlatchotel.Options{
 		MeterProvider: metric.NewMeterProvider(metric.WithReader(exporter)),
 		LockName: func(name string) string {
 			group, _, _ := strings.Cut(name, "/") // "order" for "order/4711"

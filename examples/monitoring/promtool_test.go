@@ -14,8 +14,8 @@ import (
 )
 
 const (
-	rulesFile     = "../../contrib/otel/alerts.yml"
-	dashboardFile = "../../contrib/otel/dashboard.json"
+	rulesFile     = "../../contrib/redlatchotel/alerts.yml"
+	dashboardFile = "../../contrib/redlatchotel/dashboard.json"
 
 	scrapeInterval = 30 * time.Second
 	warmUp         = 3 * time.Minute // how long the service runs before a test interferes

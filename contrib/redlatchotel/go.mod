@@ -1,4 +1,4 @@
-module github.com/redlatch/redlatch/contrib/otel
+module github.com/redlatch/redlatch/contrib/redlatchotel
 
 go 1.26.0
 

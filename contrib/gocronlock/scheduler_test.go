@@ -1,4 +1,4 @@
-package gocron_test
+package gocronlock_test
 
 import (
 	"errors"
@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	cron "github.com/go-co-op/gocron/v2"
+	"github.com/go-co-op/gocron/v2"
 	"github.com/google/uuid"
 
 	"github.com/redlatch/redlatch"
@@ -20,7 +20,7 @@ type service struct {
 	node       *redlatchtest.Node
 	interval   time.Duration
 	firstRun   time.Time
-	schedulers []cron.Scheduler // from the earliest clock to the latest
+	schedulers []gocron.Scheduler // from the earliest clock to the latest
 
 	mu      sync.Mutex
 	runs    [numRuns]int // how often the job ran, for each time that it was due
@@ -29,19 +29,19 @@ type service struct {
 
 // startService starts the replicas. The clock of the last is skew behind that of the first.
 func startService(t *testing.T, interval, skew time.Duration,
-	coordinate func(*redlatch.Provider) cron.SchedulerOption) *service {
+	coordinate func(*redlatch.Provider) gocron.SchedulerOption) *service {
 	s := &service{node: &redlatchtest.Node{}, interval: interval, firstRun: time.Now().Add(time.Minute)}
 
 	for _, lag := range []time.Duration{0, skew / 2, skew} {
-		scheduler, err := cron.NewScheduler(coordinate(redlatchtest.New(t, nil, s.node)))
+		scheduler, err := gocron.NewScheduler(coordinate(redlatchtest.New(t, nil, s.node)))
 		if err != nil {
 			t.Fatal(err)
 		}
 		start := s.firstRun.Add(lag)
-		_, err = scheduler.NewJob(cron.DurationJob(interval), cron.NewTask(s.recordRun, start),
-			cron.WithName("report"),
-			cron.WithStartAt(cron.WithStartDateTime(start)),
-			cron.WithEventListeners(cron.AfterLockError(s.recordLockError)))
+		_, err = scheduler.NewJob(gocron.DurationJob(interval), gocron.NewTask(s.recordRun, start),
+			gocron.WithName("report"),
+			gocron.WithStartAt(gocron.WithStartDateTime(start)),
+			gocron.WithEventListeners(gocron.AfterLockError(s.recordLockError)))
 		if err != nil {
 			t.Fatal(err)
 		}

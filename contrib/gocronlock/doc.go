@@ -1,13 +1,13 @@
-// Package gocron makes a job run on only one replica of a service that schedules its jobs with
-// github.com/go-co-op/gocron, which is imported as cron here:
+// Package gocronlock makes a job run on only one replica of a service that schedules its jobs with
+// github.com/go-co-op/gocron:
 //
-//	locker, err := gocron.NewLocker(locks, 30*time.Second)
+//	locker, err := gocronlock.NewLocker(locks, 30*time.Second)
 //	...
-//	scheduler, err := cron.NewScheduler(cron.WithDistributedLocker(locker))
+//	scheduler, err := gocron.NewScheduler(gocron.WithDistributedLocker(locker))
 //
 // With a [Locker], each run goes to the replica that starts it first. With an [Elector], one replica runs all
 // jobs until it stops or fails. Prefer the Locker if every run counts: while the leadership changes hands, an
 // Elector may skip or repeat a run.
 //
 // gocron does not pass the lock's context to the job, so a job is not interrupted if its lock is lost.
-package gocron
+package gocronlock

@@ -1,4 +1,4 @@
-module github.com/redlatch/redlatch/contrib/gocron
+module github.com/redlatch/redlatch/contrib/gocronlock
 
 go 1.26.0
 

@@ -1,4 +1,4 @@
-package otel_test
+package redlatchotel_test
 
 // The alerts and the dashboard are tested in examples/monitoring, which keeps Prometheus out of this module.
 
@@ -20,7 +20,7 @@ import (
 	"go.opentelemetry.io/otel/sdk/trace/tracetest"
 
 	"github.com/redlatch/redlatch"
-	"github.com/redlatch/redlatch/contrib/otel"
+	"github.com/redlatch/redlatch/contrib/redlatchotel"
 	"github.com/redlatch/redlatch/election"
 	"github.com/redlatch/redlatch/internal/testkit/leaktest"
 	"github.com/redlatch/redlatch/observe"
@@ -47,7 +47,7 @@ func withFixture(t *testing.T, test func(f *fixture)) {
 		tracers := trace.NewTracerProvider(trace.WithSyncer(f.spans))
 		f.ctx, _ = tracers.Tracer("test").Start(t.Context(), "request")
 
-		observer, err := otel.New(&otel.Options{
+		observer, err := redlatchotel.New(&redlatchotel.Options{
 			TracerProvider: tracers,
 			MeterProvider:  metric.NewMeterProvider(metric.WithReader(f.reader)),
 			LockName:       func(name string) string { return strings.Split(name, "/")[0] },

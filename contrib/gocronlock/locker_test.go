@@ -1,4 +1,4 @@
-package gocron_test
+package gocronlock_test
 
 import (
 	"errors"
@@ -7,25 +7,25 @@ import (
 	"testing/synctest"
 	"time"
 
-	cron "github.com/go-co-op/gocron/v2"
+	"github.com/go-co-op/gocron/v2"
 
 	"github.com/redlatch/redlatch"
 	"github.com/redlatch/redlatch/admin"
-	"github.com/redlatch/redlatch/contrib/gocron"
+	"github.com/redlatch/redlatch/contrib/gocronlock"
 	"github.com/redlatch/redlatch/redlatchtest"
 )
 
-func newLocker(t *testing.T, locks *redlatch.Provider, minHold time.Duration) *gocron.Locker {
-	locker, err := gocron.NewLocker(locks, minHold)
+func newLocker(t *testing.T, locks *redlatch.Provider, minHold time.Duration) *gocronlock.Locker {
+	locker, err := gocronlock.NewLocker(locks, minHold)
 	if err != nil {
 		t.Fatal(err)
 	}
 	return locker
 }
 
-func withLocker(t *testing.T, minHold time.Duration) func(*redlatch.Provider) cron.SchedulerOption {
-	return func(locks *redlatch.Provider) cron.SchedulerOption {
-		return cron.WithDistributedLocker(newLocker(t, locks, minHold))
+func withLocker(t *testing.T, minHold time.Duration) func(*redlatch.Provider) gocron.SchedulerOption {
+	return func(locks *redlatch.Provider) gocron.SchedulerOption {
+		return gocron.WithDistributedLocker(newLocker(t, locks, minHold))
 	}
 }
 
@@ -52,7 +52,7 @@ func forEachConfiguration(t *testing.T, test func(t *testing.T, s *service, minH
 
 func TestJobRunsOnEveryReplicaWithoutLocker(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		noLocker := func(*redlatch.Provider) cron.SchedulerOption { return cron.WithLocation(time.UTC) }
+		noLocker := func(*redlatch.Provider) gocron.SchedulerOption { return gocron.WithLocation(time.UTC) }
 		if got := startService(t, time.Second, 0, noLocker).finish(t); got != [numRuns]int{3, 3, 3, 3, 3, 3, 3, 3} {
 			t.Errorf("the job ran %v times, want three times each", got)
 		}
@@ -168,7 +168,7 @@ func TestLockerRefusesAtOnceWhenRunIsTaken(t *testing.T) {
 func TestNewLockerRejectsHoldTimesOutOfRange(t *testing.T) {
 	locks := redlatchtest.New(t, nil)
 	for _, minHold := range []time.Duration{-time.Second, 0, 499 * time.Millisecond, 366 * 24 * time.Hour} {
-		if _, err := gocron.NewLocker(locks, minHold); !errors.Is(err, redlatch.ErrInvalid) {
+		if _, err := gocronlock.NewLocker(locks, minHold); !errors.Is(err, redlatch.ErrInvalid) {
 			t.Errorf("NewLocker(%v) = %v, want ErrInvalid", minHold, err)
 		}
 	}

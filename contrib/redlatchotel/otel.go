@@ -1,4 +1,4 @@
-package otel
+package redlatchotel
 
 import (
 	"go.opentelemetry.io/otel"
@@ -10,7 +10,7 @@ import (
 	"github.com/redlatch/redlatch/observe"
 )
 
-const scopeName = "github.com/redlatch/redlatch/contrib/otel"
+const scopeName = "github.com/redlatch/redlatch/contrib/redlatchotel"
 
 // Options configures an observer. A nil *Options and the zero value of each field select the defaults.
 type Options struct {

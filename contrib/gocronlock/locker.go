@@ -1,4 +1,4 @@
-package gocron
+package gocronlock
 
 import (
 	"context"
@@ -32,12 +32,12 @@ type Locker struct {
 // exactly once each time it is due, provided that:
 //
 //   - minHold is no longer than the time between two runs. The Locker never sees the schedule, so it cannot
-//     check this. Use cron.WithDistributedJobLocker for jobs that need different values.
+//     check this. Use gocron.WithDistributedJobLocker for jobs that need different values.
 //   - All replicas start the job less than minHold/2 apart. That includes the difference between their clocks
-//     and any wait under cron.WithLimitConcurrentJobs. A cron.DurationJob counts from the start of each
-//     process, so align it with cron.WithStartAt.
+//     and any wait under gocron.WithLimitConcurrentJobs. A gocron.DurationJob counts from the start of each
+//     process, so align it with gocron.WithStartAt.
 //   - The nodes keep their data, and an outage lasts no more than about minHold/2 into the run. After that, the
-//     run is skipped, and the job's cron.AfterLockError listener receives a [redlatch.NodeError].
+//     run is skipped, and the job's gocron.AfterLockError listener receives a [redlatch.NodeError].
 //   - The previous run has ended. A run whose process crashes ends when its lock expires.
 //
 // A longer minHold tolerates more, but also keeps Job.RunNow from running the job for longer. It may exceed the

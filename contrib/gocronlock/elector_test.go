@@ -1,4 +1,4 @@
-package gocron_test
+package gocronlock_test
 
 import (
 	"errors"
@@ -7,22 +7,22 @@ import (
 	"testing/synctest"
 	"time"
 
-	cron "github.com/go-co-op/gocron/v2"
+	"github.com/go-co-op/gocron/v2"
 
 	"github.com/redlatch/redlatch"
-	"github.com/redlatch/redlatch/contrib/gocron"
+	"github.com/redlatch/redlatch/contrib/gocronlock"
 	"github.com/redlatch/redlatch/redlatchtest"
 )
 
 func TestElectorRunsJobOnceAcrossChangeOfLeader(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		var electors []*gocron.Elector
-		s := startService(t, time.Minute, time.Second, func(locks *redlatch.Provider) cron.SchedulerOption {
-			elector := gocron.NewElector(locks.Mutex("leader"))
+		var electors []*gocronlock.Elector
+		s := startService(t, time.Minute, time.Second, func(locks *redlatch.Provider) gocron.SchedulerOption {
+			elector := gocronlock.NewElector(locks.Mutex("leader"))
 			t.Cleanup(elector.Close)
 			electors = append(electors, elector)
 			time.Sleep(time.Second) // the first one becomes the leader
-			return cron.WithDistributedElector(elector)
+			return gocron.WithDistributedElector(elector)
 		})
 
 		s.sleepUntil(3, 30*time.Second) // halfway between runs 3 and 4 of the job
@@ -30,7 +30,7 @@ func TestElectorRunsJobOnceAcrossChangeOfLeader(t *testing.T) {
 			t.Fatal(err)
 		}
 		electors[0].Close()
-		if err := electors[0].IsLeader(t.Context()); !errors.Is(err, gocron.ErrNotLeader) {
+		if err := electors[0].IsLeader(t.Context()); !errors.Is(err, gocronlock.ErrNotLeader) {
 			t.Errorf("IsLeader = %v after Close, want ErrNotLeader", err)
 		}
 		s.wantEachRunOnce(t)
@@ -42,11 +42,12 @@ func TestElectorLeadsOncePasswordIsFixed(t *testing.T) {
 		errPassword := errors.New("WRONGPASS invalid username-password pair or user is disabled.")
 		node := &redlatchtest.Node{}
 		node.Fail(errPassword)
-		elector := gocron.NewElector(redlatchtest.New(t, nil, node).Mutex("leader"))
+		elector := gocronlock.NewElector(redlatchtest.New(t, nil, node).Mutex("leader"))
 		defer elector.Close()
 
 		time.Sleep(time.Second)
-		if err := elector.IsLeader(t.Context()); !errors.Is(err, gocron.ErrNotLeader) || !errors.Is(err, errPassword) {
+		err := elector.IsLeader(t.Context())
+		if !errors.Is(err, gocronlock.ErrNotLeader) || !errors.Is(err, errPassword) {
 			t.Errorf("IsLeader = %v, want ErrNotLeader and the node's error", err)
 		}
 
@@ -58,7 +59,7 @@ func TestElectorLeadsOncePasswordIsFixed(t *testing.T) {
 
 		node.Fail(errPassword)
 		time.Sleep(time.Minute)
-		if err := elector.IsLeader(t.Context()); !errors.Is(err, gocron.ErrNotLeader) {
+		if err := elector.IsLeader(t.Context()); !errors.Is(err, gocronlock.ErrNotLeader) {
 			t.Errorf("IsLeader = %v after the lease was lost, want ErrNotLeader", err)
 		}
 	})
@@ -66,7 +67,7 @@ func TestElectorLeadsOncePasswordIsFixed(t *testing.T) {
 
 func TestElectorReportsAPanicOfItsLock(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		elector := gocron.NewElector(struct{ redlatch.Locker }{}) // every method panics
+		elector := gocronlock.NewElector(struct{ redlatch.Locker }{}) // every method panics
 		defer elector.Close()
 
 		synctest.Wait()

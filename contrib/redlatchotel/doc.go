@@ -1,6 +1,6 @@
-// Package otel turns the events of a redlatch provider into OpenTelemetry metrics and traces.
+// Package redlatchotel turns the events of a redlatch provider into OpenTelemetry metrics and traces.
 //
-//	observer, err := otel.New(nil)
+//	observer, err := redlatchotel.New(nil)
 //	if err != nil {
 //		return err
 //	}
@@ -8,4 +8,4 @@
 //
 // This directory also has alerting rules for Prometheus (alerts.yml) and a Grafana dashboard (dashboard.json).
 // docs/monitoring.md in the repository describes them, and lists the metrics and spans.
-package otel
+package redlatchotel
