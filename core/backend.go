@@ -9,7 +9,7 @@ import (
 // A LeaseBackend is what a [Lease] stands for: a lock on the nodes, or a group of other leases. Unless noted,
 // its methods implement those of Lease with the same name, and must be safe for concurrent use.
 //
-// It is exported for package engine, and like that package it may change in any version.
+// It is exported for package engine, and like most of that package it may change in any version.
 type LeaseBackend interface {
 	Name() string
 	Token() int64

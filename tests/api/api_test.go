@@ -27,13 +27,14 @@ const (
 // These match folders.
 var (
 	notLibrary  = regexp.MustCompile(`^(tests|examples|cmd|\..+)$`)
-	notPublic   = regexp.MustCompile(`^core/engine$|(^|/)internal(/|$)`)
+	notPublic   = regexp.MustCompile(`(^|/)internal(/|$)`)
 	otherModule = regexp.MustCompile(`^(adapters|conformance/redistest|contrib|redlatchtest)(/|$)`)
 )
 
 // These match declarations, and follow what the doc comments promise.
 var (
-	engineHook      = regexp.MustCompile(`\bLeaseBackend\b`)
+	engineHook      = regexp.MustCompile(`\b(LeaseBackend|JoinLeases|MutexSpec)\b`)
+	stableEngine    = regexp.MustCompile(`^(func (New|\(\*Engine\) (Shutdown|Close))\(|type Engine )`)
 	stableRedistest = regexp.MustCompile(`^(func (Start|Addrs|\(\*Server\) Addr)\(|type (Config struct, )?Image )`)
 )
 
@@ -57,10 +58,14 @@ func TestExportedAPIIsUnchanged(t *testing.T) {
 }
 
 func isStable(dir, declaration string) bool {
-	if dir == "conformance/redistest" {
+	switch dir {
+	case "core/engine":
+		return stableEngine.MatchString(declaration)
+	case "conformance/redistest":
 		return stableRedistest.MatchString(declaration)
+	default:
+		return !engineHook.MatchString(declaration)
 	}
-	return !engineHook.MatchString(declaration)
 }
 
 // findPackages returns the folders of the public packages, and of all those that another library module imports from
