@@ -54,12 +54,11 @@ func TestEveryOperationOnAnInvalidLockFails(t *testing.T) {
 			"Expiry is 1ns":                   locks.RWMutex("m").With(redlatch.LockOptions{Expiry: 1}).RLocker(),
 			"the limit is 0":                  locks.Semaphore("s", 0).With(goodTTL).LockerN(1),
 			"cannot acquire 2 permits":        locks.Semaphore("s", 1).LockerN(2),
-			"the time to wait is -1ns":        redlatch.Within(m, -1),
 			"the hold time is 0s":             redlatch.HoldAtLeast(m, 0),
 			"at most 8760h":                   redlatch.HoldAtMost(m, 9000*time.Hour),
 			"the Locker is nil":               redlatch.WaitForReady(nil),
-			`lock "": invalid`:                redlatch.Within((*redlatch.Mutex)(nil), -1),
-			`lock "m": invalid`:               redlatch.Within(m, -1),
+			`lock "": invalid`:                redlatch.Within((*redlatch.Mutex)(nil), 0),
+			`lock "m": invalid`:               redlatch.HoldAtMost(m, -1),
 		} {
 			wrapped := redlatch.WaitForReady(redlatch.Within(redlatch.HoldAtLeast(invalid, time.Second), time.Second))
 			for _, l := range []redlatch.Locker{invalid, wrapped} {

@@ -190,6 +190,7 @@ func TestLockAllDetectsDeadlockBeforeAcquiring(t *testing.T) {
 		want.ErrorIs(t, fake.Go(ctx, lockAll(a, b)).Err(), redlatch.ErrDeadlock)
 		want.Equal(t, "attempts", node.Count("acquire"), 1)
 		want.ErrorIs(t, fake.Go(ctx, lockAll(a, redlatch.Within(b, 0))).Err(), redlatch.ErrNotAcquired)
+		want.ErrorIs(t, fake.Go(ctx, lockAll(a, redlatch.Within(b, -1))).Err(), redlatch.ErrNotAcquired)
 	})
 }
 

@@ -24,15 +24,8 @@ func wrap(l Locker) wrapper {
 }
 
 // Within returns a Locker whose Lock gives up after wait. The error then wraps [context.DeadlineExceeded],
-// and also [ErrNotAcquired] if another client held the lock. If wait is 0, Lock behaves like TryLock. If it
-// is negative, every operation returns [ErrInvalid].
-func Within(l Locker, wait time.Duration) Locker {
-	w := wrap(l)
-	if wait < 0 {
-		return engine.Invalid(w.Name(), fmt.Errorf("%w: the time to wait is %v; it must not be negative", ErrInvalid, wait))
-	}
-	return limitedWait{w, wait}
-}
+// and also [ErrNotAcquired] if another client held the lock. If wait is 0 or negative, Lock behaves like TryLock.
+func Within(l Locker, wait time.Duration) Locker { return limitedWait{wrap(l), max(wait, 0)} }
 
 type limitedWait struct {
 	wrapper

@@ -23,13 +23,19 @@ func TestWithinLimitsOnlyTheWait(t *testing.T) {
 	})
 }
 
+func TestWithinTriesOnceIfItsTimeHasPassed(t *testing.T) {
+	fake.Run(t, func(t *testing.T) {
+		m := redlatch.Within(newProvider(t, fake.NewMutexNode()).Mutex("m"), -time.Second)
+		fake.Lock(t, m)
+		want.ErrorIs(t, lockErr(t.Context(), m), redlatch.ErrNotAcquired)
+	})
+}
+
 func TestWrappersRejectInvalidDurationsBeforeAcquiring(t *testing.T) {
 	fake.Run(t, func(t *testing.T) {
 		node := fake.NewNode()
 		m := newProvider(t, node).Mutex("m")
-		for _, l := range []redlatch.Locker{
-			redlatch.Within(m, -1), redlatch.HoldAtLeast(m, 0), redlatch.HoldAtMost(m, 0),
-		} {
+		for _, l := range []redlatch.Locker{redlatch.HoldAtLeast(m, 0), redlatch.HoldAtMost(m, 0)} {
 			want.ErrorIs(t, lockErr(t.Context(), l), redlatch.ErrInvalid)
 		}
 		want.Equal(t, "attempts", node.Count("acquire"), 0)

@@ -199,7 +199,7 @@ var doOutcomes = []struct {
 	},
 	{
 		name:    "an argument is invalid",
-		setUp:   func(c *doCall) { c.lock = redlatch.Within(c.lock, -1) },
+		setUp:   func(c *doCall) { c.lock = redlatch.HoldAtMost(c.lock, -1) },
 		outcome: notRun, want: []error{redlatch.ErrNotRun, redlatch.ErrInvalid},
 	},
 	{
