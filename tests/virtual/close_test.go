@@ -68,36 +68,40 @@ func TestLockThatIsGrantedDuringCloseIsReleased(t *testing.T) {
 	})
 }
 
-func TestCloseKeepsTheLockUntilDosFunctionReturns(t *testing.T) {
-	for name, lock := range map[string]func(*world, *process) (*redlatch.Lease, error){
-		"mutex": func(w *world, p *process) (*redlatch.Lease, error) { return p.mutex().Lock(w.ctx) },
-		"fixed TTL": func(w *world, p *process) (*redlatch.Lease, error) {
-			return w.withTTL(p.mutex(), expiry).Lock(w.ctx)
-		},
-		"LockAll": func(w *world, p *process) (*redlatch.Lease, error) {
-			return redlatch.LockAll(w.ctx, p.mutex(), p.Mutex("other"))
-		},
-	} {
-		runNamed(t, name, 3, func(w *world) {
-			p := w.newProcess()
-			lease, err := lock(w, p)
-			w.mustSucceed(err)
-			job := w.inBackground(func() error {
-				return lease.Run(w.ctx, func(ctx context.Context) error {
-					<-ctx.Done()
-					time.Sleep(time.Second) // to finish a write
-					return nil
-				})
-			})
-			next := w.wait(w.newProcess().mutex())
+func TestCloseClosesLost(t *testing.T) {
+	runLeases(t, func(w *world, p *process, lease *redlatch.Lease, _ redlatch.Locker) {
+		lost := lease.Lost()
+		w.wantNoError(p.Close())
+		wantEqual(w, "Lost is closed", isClosed(lost), true)
+		w.wantEnded(lease, redlatch.ErrReleased, redlatch.ErrClosed)
+	})
+}
 
-			start := time.Now()
-			w.wantNoError(p.Close())
-			w.wantNoError(job.result(noDelay))
-			w.release(next.granted(fewRoundTrips))
-			wantBetween(w, "the next holder's wait", next.returnedAt.Sub(start), time.Second, time.Second+fewRoundTrips)
+func TestCloseAfterTheReleaseLeavesLostOpen(t *testing.T) {
+	runLeases(t, func(w *world, p *process, lease *redlatch.Lease, _ redlatch.Locker) {
+		w.release(lease)
+		w.wantNoError(p.Close())
+		w.wantEnded(lease, redlatch.ErrReleased)
+	})
+}
+
+func TestCloseKeepsTheLockUntilDosFunctionReturns(t *testing.T) {
+	runLeases(t, func(w *world, p *process, lease *redlatch.Lease, rival redlatch.Locker) {
+		job := w.inBackground(func() error {
+			return lease.Run(w.ctx, func(ctx context.Context) error {
+				<-ctx.Done()
+				time.Sleep(time.Second) // to finish a write
+				return ctx.Err()
+			})
 		})
-	}
+		next := w.wait(rival)
+
+		start := time.Now()
+		w.wantNoError(p.Close())
+		w.wantError(job.result(noDelay), context.Canceled) // a clean stop, not a loss
+		w.release(next.granted(fewRoundTrips))
+		wantBetween(w, "the next holder's wait", next.returnedAt.Sub(start), time.Second, time.Second+fewRoundTrips)
+	})
 }
 
 func TestCloseDoesNotReleaseTheLockOfAFunctionThatIgnoresIt(t *testing.T) {

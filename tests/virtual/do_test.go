@@ -222,6 +222,10 @@ func (a afterLock) Lock(ctx context.Context) (*redlatch.Lease, error) {
 	return a.Locker.Lock(ctx)
 }
 
+func isLost(lease *redlatch.Lease) bool {
+	return errors.Is(context.Cause(lease.Context()), redlatch.ErrLost)
+}
+
 func TestDoOutcomes(t *testing.T) {
 	for _, tt := range doOutcomes {
 		t.Run(tt.name, func(t *testing.T) {
@@ -242,7 +246,7 @@ func TestDoOutcomes(t *testing.T) {
 
 					// The library need not know yet, so ask the nodes.
 					lease, _ := redlatch.FromContext(ctx)
-					isValid := time.Now().Before(lease.ValidUntil()) && !isClosed(lease.Lost())
+					isValid := time.Now().Before(lease.ValidUntil()) && !isLost(lease)
 					if isValid && w.nodes[0].exists("m") {
 						outcome = protected
 					}
