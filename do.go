@@ -17,7 +17,7 @@ import (
 //   - An error that wraps [ErrNotRun] means that fn was not called, so it is safe to try again. The error
 //     also says why, as the error of Lock does.
 //   - An error that wraps [ErrLost] means that fn ran, but was not protected throughout. It also wraps fn's
-//     own error, if there was one.
+//     own error, if there was one, but matches [context.Canceled] only if the caller has canceled ctx.
 //   - Anything else, including nil, is what fn returned.
 //
 // A release that fails is retried in the background and reported to the observer, but is not an error of Do.

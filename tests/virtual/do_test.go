@@ -285,6 +285,64 @@ func TestDoOutcomes(t *testing.T) {
 	}
 }
 
+// failWhenCanceled is work that returns its context's error, as most work does.
+func failWhenCanceled(ctx context.Context) error {
+	<-ctx.Done()
+	return errors.Join(errWork, ctx.Err())
+}
+
+func TestLossIsNotACancellation(t *testing.T) {
+	for name, lose := range map[string]func(*process, *redlatch.Lease){
+		"missing": func(p *process, _ *redlatch.Lease) { p.w.eachNode((*node).restartEmpty) },
+		"expired": func(p *process, _ *redlatch.Lease) { p.partition() },
+		"overdue": func(p *process, lease *redlatch.Lease) { p.w.mustSucceed(lease.HoldAtMost(time.Second)) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			runLeases(t, func(w *world, p *process, lease *redlatch.Lease, _ redlatch.Locker) {
+				job := w.inBackground(func() error { return lease.Run(w.ctx, failWhenCanceled) })
+				lose(p, lease)
+
+				err := job.result(2 * expiry)
+				wantEqual(w, "the error wraps ErrLost", errors.Is(err, redlatch.ErrLost), true)
+				wantEqual(w, "the error wraps the function's", errors.Is(err, errWork), true)
+				wantEqual(w, "the error is a cancellation", errors.Is(err, context.Canceled), false)
+			})
+		})
+	}
+}
+
+func TestLossIsACancellationOnlyIfTheCallerHasCanceled(t *testing.T) {
+	run(t, 1, func(w *world) {
+		mutex := redlatch.HoldAtMost(w.newProcess().mutex(), time.Second)
+		stopSlowly := func(ctx context.Context) error {
+			defer time.Sleep(time.Minute)
+			return failWhenCanceled(ctx)
+		}
+		loss := []error{redlatch.ErrLost, redlatch.ErrOverdue, errWork}
+
+		ctx, cancel := context.WithCancel(w.ctx)
+		time.AfterFunc(2*time.Second, cancel)
+		w.wantError(redlatch.Do(ctx, mutex, stopSlowly), append(loss, context.Canceled)...)
+
+		// These contexts end too, but not because the caller has canceled them.
+		w.wantError(redlatch.Do(w.withTimeout(2*time.Second), mutex, stopSlowly), loss...)
+		lease := w.lock(mutex)
+		w.wantError(lease.Run(lease.Context(), stopSlowly), loss...)
+	})
+}
+
+func TestOuterRunReportsTheLossOfItsLock(t *testing.T) {
+	runLeases(t, func(w *world, p *process, outer *redlatch.Lease, _ redlatch.Locker) {
+		w.mustSucceed(outer.HoldAtMost(time.Second))
+		err := outer.Run(w.ctx, func(ctx context.Context) error {
+			err := redlatch.Do(ctx, p.Mutex("inner"), failWhenCanceled)
+			w.wantError(err, errWork, context.Canceled)
+			return err
+		})
+		w.wantError(err, redlatch.ErrLost, redlatch.ErrOverdue, errWork)
+	})
+}
+
 func TestDoReportsAFailedReleaseToTheObserver(t *testing.T) {
 	run(t, 1, func(w *world) {
 		p, events := w.newObservedProcess(redlatch.Options{})
