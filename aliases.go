@@ -106,8 +106,5 @@ var (
 	ErrClosed      = core.ErrClosed      // the provider, or a node's client, has been closed
 )
 
-// FromContext returns the lease that ctx carries. See [core.FromContext].
-func FromContext(ctx context.Context) (*Lease, bool) { return core.FromContext(ctx) }
-
 // WithoutLeases returns a child of ctx that carries no leases. See [core.WithoutLeases].
 func WithoutLeases(ctx context.Context) context.Context { return core.WithoutLeases(ctx) }

@@ -9,8 +9,9 @@ import (
 
 // Do acquires l, calls fn, and releases l when fn returns, panics or calls runtime.Goexit.
 //
-// The context passed to fn is a child of ctx that carries the lease (see [FromContext]). It also ends with
-// the lease, before anyone else can acquire the lock, and [context.Cause] then says why.
+// The context passed to fn is a child of ctx that also ends with the lease, before anyone else can acquire the lock,
+// and [context.Cause] then says why. It carries the lease only to detect deadlocks; see [WithoutLeases]. If fn needs
+// the [Lease], say for its fencing token, call Lock and then the lease's Run method instead.
 //
 // The result tells the caller what happened to the work:
 //

@@ -67,7 +67,7 @@ func TestEveryOperationOnAnInvalidLockFails(t *testing.T) {
 					errorOf(l.TryLock(ctx)),
 					redlatch.Do(ctx, l, work),
 					errorOf(redlatch.LockAll(ctx, locks.Mutex("a"), l)),
-					election.Run(ctx, l, work),
+					election.Run(ctx, l, nil),
 					errorOf(admin.Inspect(ctx, l)),
 				} {
 					want.ErrorIs(t, err, redlatch.ErrInvalid)
@@ -99,7 +99,7 @@ func TestEmptyLeaseOfAMockIsInvalid(t *testing.T) {
 				redlatch.Do(ctx, mock, work),
 				redlatch.Do(ctx, redlatch.HoldAtMost(mock, time.Second), work),
 				errorOf(redlatch.LockAll(ctx, locks.Mutex("a"), mock)),
-				election.Run(ctx, mock, work),
+				election.Run(ctx, mock, nil),
 				lease.Release(ctx),
 			} {
 				want.ErrorIs(t, err, redlatch.ErrInvalid)

@@ -6,7 +6,6 @@ import (
 	"log"
 	"time"
 
-	"github.com/redlatch/redlatch"
 	"github.com/redlatch/redlatch/core"
 )
 
@@ -55,10 +54,14 @@ func ExampleLease_Token() {
 
 // A lock with a fixed TTL is extended only on request, so a holder that stops making progress loses it.
 func ExampleLease_Extend() {
-	mutex := locks.Mutex("reports").With(core.LockOptions{TTL: time.Minute})
+	ctx := context.Background()
+	lease, err := locks.Mutex("reports").With(core.LockOptions{TTL: time.Minute}).Lock(ctx)
+	if err != nil {
+		log.Print(err)
+		return
+	}
 
-	err := redlatch.Do(context.Background(), mutex, func(ctx context.Context) error {
-		lease, _ := core.FromContext(ctx)
+	err = lease.Run(ctx, func(ctx context.Context) error {
 		for range 12 {
 			if err := writeReport(ctx); err != nil {
 				return err
@@ -97,8 +100,14 @@ func ExampleLease_HoldAtLeast() {
 
 // A long-running holder stops between two reports when an operator asks for the lock.
 func ExampleLease_ReleaseRequested() {
-	err := redlatch.Do(context.Background(), locks.Mutex("reporter"), func(ctx context.Context) error {
-		lease, _ := core.FromContext(ctx)
+	ctx := context.Background()
+	lease, err := locks.Mutex("reporter").Lock(ctx)
+	if err != nil {
+		log.Print(err)
+		return
+	}
+
+	err = lease.Run(ctx, func(ctx context.Context) error {
 		for {
 			select {
 			case <-lease.ReleaseRequested():

@@ -80,12 +80,8 @@ func TestLeaseContextHasTheValuesButNotTheLifetimeOfItsParent(t *testing.T) {
 	if _, ok := ctx.Deadline(); ok {
 		t.Error("the context has its parent's deadline")
 	}
-	if carried, _ := core.FromContext(ctx); carried != lease {
-		t.Error("the context does not carry the lease")
-	}
-	if _, ok := core.FromContext(core.WithoutLeases(ctx)); ok {
-		t.Error("WithoutLeases has kept the lease")
-	}
+	want.Equal(t, "leases", len(core.LeaseBackends(ctx)), 1)
+	want.Equal(t, "leases after WithoutLeases", len(core.LeaseBackends(core.WithoutLeases(ctx))), 0)
 }
 
 func TestFirstCauseEndsEverythingThatDependsOnALease(t *testing.T) {
@@ -163,7 +159,7 @@ func TestRunResult(t *testing.T) {
 			backend.release = func() error { return tt.releaseErr }
 			lease := backend.lease
 			err := lease.Run(t.Context(), func(ctx context.Context) error {
-				if carried, _ := core.FromContext(ctx); carried != lease || ctx.Err() != nil {
+				if len(core.LeaseBackends(ctx)) != 1 || ctx.Err() != nil {
 					t.Error("the context does not carry the live lease")
 				}
 				return tt.fnErr

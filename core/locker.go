@@ -18,7 +18,7 @@ type Locker interface {
 	// Name returns the name that the lock was created with.
 	Name() string
 
-	// Lock waits until the lock is acquired or ctx ends. If the leases that ctx carries (see [FromContext])
+	// Lock waits until the lock is acquired or ctx ends. If the leases that ctx carries (see [WithoutLeases])
 	// keep it out, it returns [ErrDeadlock] at once; a semaphore's Acquire describes an exception. If ctx ends
 	// just as the lock is granted, Lock may still return a lease, which must be released as usual.
 	Lock(ctx context.Context) (*Lease, error)
@@ -28,8 +28,9 @@ type Locker interface {
 	TryLock(ctx context.Context) (*Lease, error)
 }
 
-// WithoutLeases returns a child of ctx that carries no leases, so that Lock waits where it would have
-// returned [ErrDeadlock]. It is for a goroutine that waits for a lock held by the code that started it.
+// WithoutLeases returns a child of ctx that carries no leases. A context from redlatch.Do, [Lease.Run], [Lease.Bind]
+// or [Lease.Context] carries its lease and any outer ones, only so that Lock can return [ErrDeadlock]. With the
+// child, Lock waits instead. It is for a goroutine that waits for a lock held by the code that started it.
 //
 // The child still ends with ctx, and therefore with the lease if ctx comes from redlatch.Do. Such a
 // goroutine usually needs WithoutLeases(context.WithoutCancel(ctx)).

@@ -1,12 +1,12 @@
 // Package election chooses one of several processes as the leader, and another when that one stops or fails.
 // The leader is the process that holds a mutex.
 //
-//	err := election.Run(ctx, locks.Mutex("leader"), func(ctx context.Context) error {
-//		return serve(ctx) // ctx ends when the leadership does
+//	err := election.Run(ctx, locks.Mutex("leader"), func(ctx context.Context, lease *redlatch.Lease) error {
+//		return serve(ctx, lease.Token()) // ctx ends when the leadership does
 //	})
 //
 // A leader's context ends before the next leader is elected. A leader that ignores its context, or whose
-// process is paused, may still work on. To be safe against that, use the number of its term as a fencing token.
+// process is paused, may still work on. To be safe against that, have the resource check the lease's fencing token.
 //
 // [Current] and [Watch] tell any process who the leader is.
 package election

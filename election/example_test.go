@@ -6,16 +6,17 @@ import (
 	"log"
 	"time"
 
+	"github.com/redlatch/redlatch"
 	"github.com/redlatch/redlatch/election"
 )
 
 func ExampleRun() {
-	err := election.Run(context.Background(), locks.Mutex("leader"), func(ctx context.Context) error {
-		fmt.Println("this process is the leader")
+	lead := func(ctx context.Context, lease *redlatch.Lease) error {
+		fmt.Println("this process is the leader in term", lease.Token())
 		<-ctx.Done() // a real leader works until ctx ends
 		return nil
-	})
-	if err != nil {
+	}
+	if err := election.Run(context.Background(), locks.Mutex("leader"), lead); err != nil {
 		log.Fatal(err)
 	}
 }

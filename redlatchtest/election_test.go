@@ -32,20 +32,17 @@ func leaderLock(t *testing.T, label string, node *redlatchtest.Node) *redlatch.M
 	return redlatchtest.New(t, &redlatch.Options{Label: label}, node).Mutex("leader")
 }
 
+type leadFunc = func(context.Context, *redlatch.Lease) error
+
 // campaign calls election.Run in the background, and returns a channel for its result.
-func campaign(ctx context.Context, lock redlatch.Locker, lead func(context.Context) error) <-chan error {
+func campaign(ctx context.Context, lock redlatch.Locker, lead leadFunc) <-chan error {
 	result := make(chan error, 1)
 	go func() { result <- election.Run(ctx, lock, lead) }()
 	return result
 }
 
-func termNumber(ctx context.Context) int64 {
-	lease, _ := redlatch.FromContext(ctx)
-	return lease.Token()
-}
-
-func neverLeads(t *testing.T) func(context.Context) error {
-	return func(context.Context) error {
+func neverLeads(t *testing.T) leadFunc {
+	return func(context.Context, *redlatch.Lease) error {
 		t.Error("the candidate was elected")
 		return errLeaderFailed
 	}
@@ -61,11 +58,12 @@ func TestElectionReplacesLeaderAfterOutage(t *testing.T) {
 		var results []<-chan error
 		for i := range 3 {
 			label := fmt.Sprint("web-", i)
-			results = append(results, campaign(ctx, leaderLock(t, label, node), func(ctx context.Context) error {
-				elected <- election.Term{Number: termNumber(ctx), Leader: label}
+			lead := func(ctx context.Context, lease *redlatch.Lease) error {
+				elected <- election.Term{Number: lease.Token(), Leader: label}
 				<-ctx.Done()
 				return context.Cause(ctx)
-			}))
+			}
+			results = append(results, campaign(ctx, leaderLock(t, label, node), lead))
 		}
 
 		watched := leaderLock(t, "watcher", node)
@@ -122,7 +120,7 @@ func TestElectionWatchYieldsEachChangeOnce(t *testing.T) {
 
 		time.Sleep(5 * time.Second)
 		for _, label := range []string{"ada", "grace"} {
-			_ = election.Run(ctx, leaderLock(t, label, node), func(context.Context) error {
+			_ = election.Run(ctx, leaderLock(t, label, node), func(context.Context, *redlatch.Lease) error {
 				time.Sleep(5500 * time.Millisecond)
 				return errLeaderFailed
 			})
@@ -148,7 +146,8 @@ func TestElectionCandidatesTakeTurnsWhenLeadersStepDown(t *testing.T) {
 		var terms [3]int
 		var results []<-chan error
 		for i := range terms {
-			results = append(results, campaign(ctx, leaderLock(t, "", node), func(context.Context) error {
+			lock := leaderLock(t, "", node)
+			results = append(results, campaign(ctx, lock, func(context.Context, *redlatch.Lease) error {
 				terms[i]++
 				time.Sleep(time.Second)
 				return nil
@@ -170,14 +169,15 @@ func TestElectionTermNumberIsPublicWithCandidatesInOneProcess(t *testing.T) {
 
 		var results []<-chan error
 		for range 5 {
-			results = append(results, campaign(t.Context(), lock, func(ctx context.Context) error {
+			lead := func(ctx context.Context, lease *redlatch.Lease) error {
 				term, err := election.Current(ctx, lock)
-				if err != nil || term == nil || term.Number != termNumber(ctx) {
-					t.Errorf("Current = %+v, %v; want term %d", term, err, termNumber(ctx))
+				if err != nil || term == nil || term.Number != lease.Token() {
+					t.Errorf("Current = %+v, %v; want term %d", term, err, lease.Token())
 				}
 				time.Sleep(time.Second) // meanwhile the others queue up
 				return errLeaderFailed
-			}))
+			}
+			results = append(results, campaign(t.Context(), lock, lead))
 		}
 
 		for _, result := range results {
@@ -192,8 +192,8 @@ func TestElectionIgnoresErrorOfDeposedLeader(t *testing.T) {
 	for _, outage := range []error{nil, errPassword} {
 		synctest.Test(t, func(t *testing.T) {
 			node := &redlatchtest.Node{}
-			terms := 0
-			err := election.Run(t.Context(), leaderLock(t, "", node), func(ctx context.Context) error {
+			lock, terms := leaderLock(t, "", node), 0
+			err := election.Run(t.Context(), lock, func(ctx context.Context, _ *redlatch.Lease) error {
 				if terms++; terms == 2 {
 					return errLeaderFailed
 				}
@@ -211,7 +211,7 @@ func TestElectionIgnoresErrorOfDeposedLeader(t *testing.T) {
 
 func TestElectionReturnsLeaderFailureDuringShutdown(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
-	err := election.Run(ctx, redlatchtest.New(t, nil).Mutex("leader"), func(context.Context) error {
+	err := election.Run(ctx, redlatchtest.New(t, nil).Mutex("leader"), func(context.Context, *redlatch.Lease) error {
 		cancel()
 		return errLeaderFailed
 	})
@@ -231,7 +231,7 @@ func TestElectionReturnsPermanentFailureOnlyAtStartup(t *testing.T) {
 		}
 
 		node.Fail(nil)
-		result := campaign(t.Context(), lock, func(context.Context) error { return errLeaderFailed })
+		result := campaign(t.Context(), lock, func(context.Context, *redlatch.Lease) error { return errLeaderFailed })
 		time.Sleep(2 * time.Minute)
 		node.Fail(errPassword)
 		time.Sleep(2 * time.Minute)
@@ -245,7 +245,7 @@ func TestElectionReturnsPermanentFailureOnlyAtStartup(t *testing.T) {
 func TestElectionEndsWhenProviderCloses(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		locks := redlatchtest.New(t, nil)
-		lead := func(ctx context.Context) error {
+		lead := func(ctx context.Context, _ *redlatch.Lease) error {
 			<-ctx.Done()
 			return nil
 		}
@@ -282,8 +282,7 @@ func TestElectionEventsExcludeLocksThatTheLeaderTakes(t *testing.T) {
 		}
 	}})
 
-	_ = election.Run(t.Context(), locks.Mutex("leader"), func(ctx context.Context) error {
-		lease, _ := redlatch.FromContext(ctx)
+	_ = election.Run(t.Context(), locks.Mutex("leader"), func(_ context.Context, lease *redlatch.Lease) error {
 		fail := func(context.Context) error { return errLeaderFailed }
 		return redlatch.Do(lease.Context(), locks.Mutex("order"), fail)
 	})

@@ -70,11 +70,14 @@ func ExampleNode_Restart() {
 	}
 	defer locks.Close()
 
-	err = redlatch.Do(context.Background(), locks.Mutex("report"), func(ctx context.Context) error {
+	lease, err := locks.Mutex("report").Lock(context.Background())
+	if err != nil {
+		log.Fatal(err)
+	}
+	err = lease.Run(context.Background(), func(ctx context.Context) error {
 		node.Restart()
 
 		// Otherwise the holder would find out about a second later.
-		lease, _ := redlatch.FromContext(ctx)
 		_ = lease.Confirm(ctx)
 
 		fmt.Println("context:", ctx.Err())

@@ -3,17 +3,19 @@ package semaphore_test
 import (
 	"context"
 	"log"
-
-	"github.com/redlatch/redlatch"
 )
 
 // Three printers are shared by any number of processes. The slot says which one is free.
 func ExampleSemaphore() {
-	printers := locks.Semaphore("printers", 3)
+	ctx := context.Background()
+	permit, err := locks.Semaphore("printers", 3).Acquire(ctx)
+	if err != nil {
+		log.Print(err)
+		return
+	}
 
-	err := redlatch.Do(context.Background(), printers.Locker(), func(ctx context.Context) error {
-		lease, _ := redlatch.FromContext(ctx)
-		return printOn(ctx, lease.Slot()) // 0, 1 or 2
+	err = permit.Run(ctx, func(ctx context.Context) error {
+		return printOn(ctx, permit.Slot()) // 0, 1 or 2
 	})
 	if err != nil {
 		log.Print(err)

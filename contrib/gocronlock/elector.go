@@ -25,7 +25,7 @@ type Elector struct {
 	stopped chan struct{}
 
 	mu      sync.Mutex
-	term    context.Context // of the latest term; nil before the first
+	lease   *redlatch.Lease // of the latest term; nil before the first
 	failure error           // why the process is not a candidate; nil while it is one
 }
 
@@ -66,9 +66,9 @@ func (e *Elector) runElection(ctx context.Context, lock redlatch.Locker) (err er
 	return election.Run(ctx, lock, e.lead)
 }
 
-func (e *Elector) lead(ctx context.Context) error {
+func (e *Elector) lead(ctx context.Context, lease *redlatch.Lease) error {
 	e.mu.Lock()
-	e.term = ctx
+	e.lease = lease
 	e.mu.Unlock()
 
 	<-ctx.Done()
@@ -85,18 +85,15 @@ func (e *Elector) setFailure(err error) {
 // failure that keeps the process from being a candidate, if there is one.
 func (e *Elector) IsLeader(context.Context) error {
 	e.mu.Lock()
-	term, failure := e.term, e.failure
+	lease, failure := e.lease, e.failure
 	e.mu.Unlock()
 
 	if failure != nil {
 		return fmt.Errorf("%w: %w", ErrNotLeader, failure)
 	}
-	if term == nil {
-		return ErrNotLeader
-	}
 
 	// After the process has been paused, a job's timer may fire before the lease's. Context checks the clock.
-	if lease, _ := redlatch.FromContext(term); lease.Context().Err() != nil {
+	if lease == nil || lease.Context().Err() != nil {
 		return ErrNotLeader
 	}
 	return nil

@@ -262,7 +262,7 @@ func TestElectionsAreMarked(t *testing.T) {
 		ctx, cancel := context.WithCancel(f.ctx)
 		defer cancel()
 		for range 2 {
-			go election.Run(ctx, f.locks.Mutex("leader"), func(ctx context.Context) error {
+			go election.Run(ctx, f.locks.Mutex("leader"), func(ctx context.Context, _ *redlatch.Lease) error {
 				<-ctx.Done()
 				return nil
 			})

@@ -56,16 +56,19 @@ func compactIfIdle(ctx context.Context, locks *redlatch.Provider, compact Work) 
 }
 
 func publish(ctx context.Context, locks *redlatch.Provider, save func(context.Context, int64) error) error {
-	return redlatch.Do(ctx, locks.Mutex("report"), func(ctx context.Context) error {
-		lease, _ := redlatch.FromContext(ctx)
-		return save(ctx, lease.Token())
-	})
+	lease, err := locks.Mutex("report").Lock(ctx)
+	if err != nil {
+		return err
+	}
+	return lease.Run(ctx, func(ctx context.Context) error { return save(ctx, lease.Token()) })
 }
 
 func refreshSession(ctx context.Context, session *redlatch.Mutex, refresh Work) error {
-	mutex := session.With(redlatch.LockOptions{TTL: 2 * time.Second})
-	return redlatch.Do(ctx, mutex, func(ctx context.Context) error {
-		lease, _ := redlatch.FromContext(ctx)
+	lease, err := session.With(redlatch.LockOptions{TTL: 2 * time.Second}).Lock(ctx)
+	if err != nil {
+		return err
+	}
+	return lease.Run(ctx, func(ctx context.Context) error {
 		if err := lease.Extend(ctx, 10*time.Second); err != nil {
 			return err
 		}
@@ -87,9 +90,11 @@ func readThenUpdate(ctx context.Context, locks *redlatch.Provider, read, update 
 }
 
 func printJob(ctx context.Context, locks *redlatch.Provider, printOn func(context.Context, int) error) error {
-	printers := locks.Semaphore("printers", 3)
-	return redlatch.Do(ctx, printers.Locker(), func(ctx context.Context) error {
-		permit, _ := redlatch.FromContext(ctx)
+	permit, err := locks.Semaphore("printers", 3).Acquire(ctx)
+	if err != nil {
+		return err
+	}
+	return permit.Run(ctx, func(ctx context.Context) error {
 		return printOn(ctx, permit.Slot()) // 0, 1 or 2, and different for each holder
 	})
 }
@@ -127,7 +132,9 @@ func endDeployment(ctx context.Context, locks *redlatch.Provider, pipeline strin
 }
 
 func runScheduler(ctx context.Context, locks *redlatch.Provider, schedule Work) error {
-	return election.Run(ctx, locks.Mutex("scheduler"), schedule)
+	return election.Run(ctx, locks.Mutex("scheduler"), func(ctx context.Context, _ *redlatch.Lease) error {
+		return schedule(ctx)
+	})
 }
 
 // runEvery runs the job once per period among all the replicas that call it, until ctx ends.

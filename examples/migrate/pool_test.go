@@ -91,11 +91,14 @@ func testOtherKinds(t *testing.T, a, b *redlatch.Provider) {
 		{semaphore(a), semaphore(b)},
 	}
 	for _, pair := range conflicts {
-		err := redlatch.Do(t.Context(), pair[0], func(ctx context.Context) error {
+		lease, err := pair[0].Lock(t.Context())
+		if err != nil {
+			t.Fatal(err)
+		}
+		err = lease.Run(t.Context(), func(ctx context.Context) error {
 			if _, err := pair[1].TryLock(ctx); !errors.Is(err, redlatch.ErrNotAcquired) {
 				t.Errorf("TryLock(%s) = %v, want ErrNotAcquired", pair[1].Name(), err)
 			}
-			lease, _ := redlatch.FromContext(ctx)
 			return lease.Confirm(ctx)
 		})
 		if err != nil {

@@ -67,7 +67,7 @@ func startService(t *testing.T) *service {
 
 func (s *service) startElection(locks *redlatch.Provider) {
 	s.running.Go(func() {
-		err := election.Run(s.ctx, locks.Mutex("leader"), func(ctx context.Context) error {
+		err := election.Run(s.ctx, locks.Mutex("leader"), func(ctx context.Context, _ *redlatch.Lease) error {
 			<-ctx.Done()
 			return nil
 		})

@@ -51,14 +51,17 @@ func (t *tour) partition(ctx context.Context) error {
 	})
 
 	t.event("grace", "waits for the mutex, which expires %v after its last extension", expiry)
-	return redlatch.Do(ctx, grace.locks.Mutex("ledger"), func(ctx context.Context) error {
+	second, err := grace.locks.Mutex("ledger").Lock(ctx)
+	if err != nil {
+		return err
+	}
+	return second.Run(ctx, func(context.Context) error {
 		margin := time.Since(first.ValidUntil())
 		if !errors.Is(context.Cause(first.Context()), redlatch.ErrLost) {
 			return errors.New("grace holds the mutex, but ada's lease has not ended")
 		}
 		<-lossPrinted
 
-		second, _ := redlatch.FromContext(ctx)
 		t.event("grace", "holds the mutex with token %d, %d ms after ada's lease ended",
 			second.Token(), margin.Milliseconds())
 		if !book.write(second.Token()) || book.write(first.Token()) {

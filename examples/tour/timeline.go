@@ -27,9 +27,12 @@ type turn struct {
 func (tl *timeline) record(ctx context.Context, p *process, lock redlatch.Locker,
 	work func(*redlatch.Lease) byte) error {
 	requested := time.Now()
-	return redlatch.Do(ctx, lock, func(ctx context.Context) error {
+	lease, err := lock.Lock(ctx)
+	if err != nil {
+		return err
+	}
+	return lease.Run(ctx, func(context.Context) error {
 		acquired := time.Now()
-		lease, _ := redlatch.FromContext(ctx)
 		symbol := work(lease)
 
 		tl.mu.Lock()

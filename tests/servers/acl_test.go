@@ -163,9 +163,11 @@ func useMutex(ctx context.Context, p *redlatch.Provider, name string) error {
 // optionalFeatures has a scenario for each row in the table of optional rights.
 var optionalFeatures = map[string]scenario{
 	"Notifications": func(ctx context.Context, p *redlatch.Provider, name string) error {
-		return redlatch.Do(ctx, p.Mutex(name), func(ctx context.Context) error {
-			lease, _ := redlatch.FromContext(ctx)
-
+		lease, err := p.Mutex(name).Lock(ctx)
+		if err != nil {
+			return err
+		}
+		return lease.Run(ctx, func(ctx context.Context) error {
 			// A request is lost if the holder has not subscribed yet, so repeat it until one arrives.
 			for requested := lease.ReleaseRequested(); ; {
 				if err := admin.RequestRelease(ctx, p.Mutex(name)); err != nil {
@@ -190,11 +192,11 @@ var optionalFeatures = map[string]scenario{
 		return handOver(ctx, semaphore.Locker())
 	},
 	"`Lease.Extend`": func(ctx context.Context, p *redlatch.Provider, name string) error {
-		mutex := p.Mutex(name).With(redlatch.LockOptions{TTL: time.Minute})
-		return redlatch.Do(ctx, mutex, func(ctx context.Context) error {
-			lease, _ := redlatch.FromContext(ctx)
-			return lease.Extend(ctx, time.Hour)
-		})
+		lease, err := p.Mutex(name).With(redlatch.LockOptions{TTL: time.Minute}).Lock(ctx)
+		if err != nil {
+			return err
+		}
+		return lease.Run(ctx, func(ctx context.Context) error { return lease.Extend(ctx, time.Hour) })
 	},
 	"Owned locks": func(ctx context.Context, p *redlatch.Provider, name string) error {
 		lock := p.OwnedLock(name)

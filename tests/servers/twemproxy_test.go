@@ -38,7 +38,7 @@ func TestWaitersSurviveRestartBehindTwemproxy(t *testing.T) {
 	var elected bool
 	office, campaign := newMutex("leader"), make(chan error, 1)
 	go func() {
-		campaign <- election.Run(ctx, office, func(context.Context) error {
+		campaign <- election.Run(ctx, office, func(context.Context, *redlatch.Lease) error {
 			elected = true
 			resign()
 			return nil

@@ -471,8 +471,7 @@ func TestElectionHasOneLeaderAtATime(t *testing.T) {
 		}
 		terms := make(chan term, 10)
 		campaign := func(p *process) {
-			err := election.Run(w.ctx, w.checked(p.mutex()), func(ctx context.Context) error {
-				lease, _ := redlatch.FromContext(ctx)
+			err := election.Run(w.ctx, w.checked(p.mutex()), func(ctx context.Context, lease *redlatch.Lease) error {
 				terms <- term{p, lease}
 				<-ctx.Done()
 				return nil

@@ -205,7 +205,7 @@ var doOutcomes = []struct {
 	{
 		name: "the lease ends before fn starts",
 		setUp: func(c *doCall) {
-			c.lock = afterLock{c.lock, func() { c.p.machine.Step(time.Hour) }}
+			c.lock = afterLock{c.lock, func(*redlatch.Lease) { c.p.machine.Step(time.Hour) }}
 		},
 		outcome: notRun, want: []error{redlatch.ErrNotRun, redlatch.ErrLost},
 	},
@@ -214,12 +214,13 @@ var doOutcomes = []struct {
 // afterLock is a Locker that calls f before Lock returns.
 type afterLock struct {
 	redlatch.Locker
-	f func()
+	f func(*redlatch.Lease)
 }
 
 func (a afterLock) Lock(ctx context.Context) (*redlatch.Lease, error) {
-	defer a.f()
-	return a.Locker.Lock(ctx)
+	lease, err := a.Locker.Lock(ctx)
+	a.f(lease)
+	return lease, err
 }
 
 func isLost(lease *redlatch.Lease) bool {
@@ -238,14 +239,16 @@ func TestDoOutcomes(t *testing.T) {
 					tt.setUp(c)
 				}
 
+				var lease *redlatch.Lease
+				lock := afterLock{c.lock, func(l *redlatch.Lease) { lease = l }}
+
 				outcome := notRun
-				err := redlatch.Do(c.ctx, c.lock, func(ctx context.Context) error {
+				err := redlatch.Do(c.ctx, lock, func(ctx context.Context) error {
 					time.Sleep(fewRoundTrips)
 					outcome = unprotected
 					err := tt.fn(c, ctx)
 
 					// The library need not know yet, so ask the nodes.
-					lease, _ := redlatch.FromContext(ctx)
 					isValid := time.Now().Before(lease.ValidUntil()) && !isLost(lease)
 					if isValid && w.nodes[0].exists("m") {
 						outcome = protected

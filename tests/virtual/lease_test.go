@@ -204,12 +204,11 @@ func TestContextsEndBeforeTheReleaseIsSent(t *testing.T) {
 			}
 		}))
 
-		w.mustSucceed(redlatch.Do(w.ctx, k.lock(p), func(ctx context.Context) error {
-			lease, _ := redlatch.FromContext(ctx)
+		lease := w.lock(k.lock(p))
+		w.mustSucceed(lease.Run(w.ctx, func(ctx context.Context) error {
 			child, cancel := context.WithCancel(ctx)
 			w.Cleanup(cancel)
 			contexts = []context.Context{ctx, child, lease.Context(), lease.Bind(w.ctx)}
-			time.Sleep(fewRoundTrips)
 			return nil
 		}))
 		time.Sleep(fewRoundTrips)
@@ -224,11 +223,12 @@ func TestContextsEndBeforeTheNextGoroutineGetsTheLock(t *testing.T) {
 		var previous []context.Context
 		concurrently(8, func(int) {
 			for range 50 {
-				w.wantNoError(redlatch.Do(w.ctx, w.checked(p.mutex()), func(ctx context.Context) error {
+				lease, err := w.checked(p.mutex()).Lock(w.ctx)
+				w.wantNoError(err)
+				w.wantNoError(lease.Run(w.ctx, func(ctx context.Context) error {
 					for _, earlier := range previous {
 						w.wantError(context.Cause(earlier), redlatch.ErrReleased)
 					}
-					lease, _ := redlatch.FromContext(ctx)
 					previous = []context.Context{ctx, lease.Bind(w.ctx)}
 					time.Sleep(ms)
 					return nil

@@ -112,7 +112,7 @@ func TestLockAllFailsIfAMemberIsLostMeanwhile(t *testing.T) {
 
 	runNamed(t, "just before it returns", 1, func(w *world) {
 		p := w.newProcess()
-		last := afterLock{p.Mutex("b"), func() {
+		last := afterLock{p.Mutex("b"), func(*redlatch.Lease) {
 			w.doAll("DEL", "a")
 			time.Sleep(cadence + fewRoundTrips)
 		}}

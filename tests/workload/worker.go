@@ -154,9 +154,11 @@ func (w *worker) do(ctx context.Context, c *call, locker redlatch.Locker, a *acq
 
 	var h *hold
 	c.waits = true
-	err := redlatch.Do(c.ctx, locker, func(fnCtx context.Context) error {
+	recorder := &leaseRecorder{Locker: locker}
+	err := redlatch.Do(c.ctx, recorder, func(fnCtx context.Context) error {
 		c.checkAcquired(nil, a)
-		h = w.workUnder(ctx, fnCtx, a)
+		h = w.beginHold(recorder.lease, fnCtx, a)
+		h.work(ctx)
 		return workErr
 	})
 
@@ -176,12 +178,15 @@ func (w *worker) do(ctx context.Context, c *call, locker redlatch.Locker, a *acq
 	}
 }
 
-// workUnder holds the lease that fnCtx carries, in a function after which the library releases it.
-func (w *worker) workUnder(ctx, fnCtx context.Context, a *acquisition) *hold {
-	lease, _ := redlatch.FromContext(fnCtx)
-	h := w.beginHold(lease, fnCtx, a)
-	h.work(ctx)
-	return h
+// A leaseRecorder keeps the lease that Do gets from it.
+type leaseRecorder struct {
+	redlatch.Locker
+	lease *redlatch.Lease
+}
+
+func (r *leaseRecorder) Lock(ctx context.Context) (_ *redlatch.Lease, err error) {
+	r.lease, err = r.Locker.Lock(ctx)
+	return r.lease, err
 }
 
 // lead stands for election, and serves at most one term.
@@ -192,9 +197,10 @@ func (w *worker) lead(ctx context.Context) {
 	c, a := w.newCall(candidacy, "election for "+l.template.Name, l.provider), w.begin(l)
 
 	var h *hold
-	err := election.Run(candidacy, l.Locker, func(termCtx context.Context) error {
+	err := election.Run(candidacy, l.Locker, func(termCtx context.Context, lease *redlatch.Lease) error {
 		w.count(countTerms)
-		h = w.workUnder(ctx, termCtx, a)
+		h = w.beginHold(lease, termCtx, a)
+		h.work(ctx)
 		withdraw()
 		return nil
 	})
