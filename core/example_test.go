@@ -33,6 +33,9 @@ func ExampleLease_Token() {
 	}
 
 	err = lease.Run(ctx, func(ctx context.Context) error {
+		if lease.Token() <= 0 {
+			return errors.New("the lease has no fencing token") // as that of a reader, or of LockAll
+		}
 		result, err := db.ExecContext(ctx,
 			"UPDATE reports SET body = $1, token = $2 WHERE name = 'daily' AND token <= $2",
 			"all is well", lease.Token())

@@ -7,7 +7,23 @@
 // Never delete a stored token. A delayed write would find nothing to compare with, and bring the data back.
 package fences
 
-import "errors"
+import (
+	"errors"
+	"fmt"
+)
 
-// ErrStaleToken means that a later holder of the lock has already written, so nothing was changed.
-var ErrStaleToken = errors.New("stale fencing token")
+var (
+	// ErrStaleToken means that a later holder of the lock has already written, so nothing was changed.
+	ErrStaleToken = errors.New("stale fencing token")
+
+	// ErrNoToken means that the token is not positive, which is a bug in the program. Nothing was changed.
+	ErrNoToken = errors.New("no fencing token")
+)
+
+// checkToken rejects the 0 of a lease without a token. If every writer sent that, none would ever be stale.
+func checkToken(token int64) error {
+	if token <= 0 {
+		return fmt.Errorf("%w: got %d; readers have none, and those of LockAll are in its Members", ErrNoToken, token)
+	}
+	return nil
+}

@@ -20,6 +20,15 @@ import (
 
 // testFence has two holders write one after the other, and then delivers a delayed write of the first.
 func testFence(t *testing.T, write func(body string, token int64) error, read func(body *string) error) {
+	for _, token := range []int64{0, -1} { // the fence is still empty, so these are not stale
+		if err := write("unfenced", token); !errors.Is(err, fences.ErrNoToken) {
+			t.Errorf("a write with the token %d returned %v, want ErrNoToken", token, err)
+		}
+	}
+	if read(new(string)) == nil {
+		t.Error("a write without a token was stored")
+	}
+
 	mutex := redlatchtest.New(t, nil).Mutex("report")
 	var tokens [2]int64
 	for i := range tokens {

@@ -9,6 +9,10 @@ import (
 //
 //	CREATE TABLE fences (name varchar(200) PRIMARY KEY, token bigint NOT NULL, uses bigint NOT NULL)
 func FenceMySQL(ctx context.Context, tx *sql.Tx, lockName string, token int64) error {
+	if err := checkToken(token); err != nil {
+		return err
+	}
+
 	_, err := tx.ExecContext(ctx,
 		`INSERT INTO fences (name, token, uses) VALUES (?, 0, 0) ON DUPLICATE KEY UPDATE name = name`, lockName)
 	if err != nil {

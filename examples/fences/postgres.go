@@ -13,6 +13,9 @@ import (
 //
 // To delete a report, save an empty body, so that the row keeps its token.
 func SavePostgres(ctx context.Context, db *pgx.Conn, id, body string, token int64) error {
+	if err := checkToken(token); err != nil {
+		return err
+	}
 	return checkAffected(db.Exec(ctx, `
 		INSERT INTO reports (id, body, token) VALUES ($1, $2, $3)
 		ON CONFLICT (id) DO UPDATE SET body = excluded.body, token = excluded.token
@@ -24,6 +27,9 @@ func SavePostgres(ctx context.Context, db *pgx.Conn, id, body string, token int6
 //
 //	CREATE TABLE fences (name text PRIMARY KEY, token bigint NOT NULL)
 func FencePostgres(ctx context.Context, tx pgx.Tx, lockName string, token int64) error {
+	if err := checkToken(token); err != nil {
+		return err
+	}
 	return checkAffected(tx.Exec(ctx, `
 		INSERT INTO fences (name, token) VALUES ($1, $2)
 		ON CONFLICT (name) DO UPDATE SET token = excluded.token

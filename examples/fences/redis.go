@@ -14,6 +14,10 @@ var saveScript = redis.NewScript(`
 
 // SaveRedis writes a hash with the fields "value" and "token". To delete the value, save an empty one.
 func SaveRedis(ctx context.Context, client redis.Scripter, key, value string, token int64) error {
+	if err := checkToken(token); err != nil {
+		return err
+	}
+
 	saved, err := saveScript.Run(ctx, client, []string{key}, value, token).Bool()
 	if err == nil && !saved {
 		return ErrStaleToken
