@@ -4,7 +4,7 @@
 // An observer is a function that receives each [Event]. [Log] returns one that writes to a log, module
 // contrib/redlatchotel provides one for traces and metrics, and [Combine] joins several:
 //
-//	locks, err := redlatch.New(&redlatch.Options{Observer: observe.Log(slog.Default())}, nodes...)
+//	locks, err := redlatch.New(&redlatch.Options{KeyPrefix: "lock:", Observer: observe.Log(slog.Default())}, nodes...)
 //
 // The observer runs on its own goroutine and receives events one at a time, in order, about a
 // millisecond after they happen. A slow or stuck observer therefore never delays a lock. If it

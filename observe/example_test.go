@@ -21,7 +21,7 @@ func Example() {
 		}
 	}
 
-	opts := &redlatch.Options{Observer: observe.Combine(observe.Log(slog.Default()), countLosses)}
+	opts := &redlatch.Options{KeyPrefix: "lock:", Observer: observe.Combine(observe.Log(slog.Default()), countLosses)}
 	locks, err := redlatch.New(opts, node)
 	if err != nil {
 		log.Fatal(err)

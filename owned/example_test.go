@@ -19,11 +19,13 @@ func ExampleLock_Acquire() {
 	record, err := lock.Acquire(ctx, "pipeline-4711", time.Hour, []byte("release 2.4"))
 
 	var held *owned.HeldError
+	if errors.As(err, &held) && held.SameOwner { // an earlier try of this step has locked it, perhaps long ago
+		record, err = lock.Renew(ctx, "pipeline-4711", time.Hour)
+	}
+
 	switch {
 	case err == nil:
 		fmt.Println("locked until", record.ValidUntil)
-	case errors.As(err, &held) && held.SameOwner:
-		fmt.Println("an earlier try of this step has locked it")
 	case errors.As(err, &held) && held.Holder.Owner != "":
 		log.Fatalf("%q is still deploying %s", held.Holder.Owner, held.Holder.Data)
 	default:

@@ -4,7 +4,7 @@
 //	if err != nil {
 //		return err
 //	}
-//	locks, err := redlatch.New(&redlatch.Options{Observer: observer}, nodes...)
+//	locks, err := redlatch.New(&redlatch.Options{KeyPrefix: "lock:", Observer: observer}, nodes...)
 //
 // This directory also has alerting rules for Prometheus (alerts.yml) and a Grafana dashboard (dashboard.json).
 // docs/monitoring.md in the repository describes them, and lists the metrics and spans.

@@ -27,7 +27,7 @@ func newProvider(clients ...*redis.Client) (*redlatch.Provider, error) {
 	for _, client := range clients {
 		nodes = append(nodes, goredis.New(client))
 	}
-	return redlatch.New(&redlatch.Options{KeyPrefix: "shop:", Observer: observe.Log(nil)}, nodes...)
+	return redlatch.New(&redlatch.Options{KeyPrefix: "lock:", Observer: observe.Log(nil)}, nodes...)
 }
 
 func processOrder(ctx context.Context, locks *redlatch.Provider, id string, charge Work) error {
@@ -115,14 +115,28 @@ func transfer(ctx context.Context, locks *redlatch.Provider, from, to string, mo
 	return both.Run(ctx, move)
 }
 
+func renderReport(ctx context.Context, locks *redlatch.Provider, render func(context.Context, int64) error) error {
+	lease, err := locks.Mutex("report").Lock(ctx)
+	if err != nil {
+		return err
+	}
+	renderer := redlatch.Within(locks.Semaphore("renderers", 3).Locker(), time.Minute)
+	return lease.Run(ctx, func(ctx context.Context) error {
+		return redlatch.Do(ctx, renderer, func(ctx context.Context) error {
+			return render(ctx, lease.Token()) // ctx ends if either lock is lost
+		})
+	})
+}
+
 func beginDeployment(ctx context.Context, locks *redlatch.Provider, pipeline, commit string) error {
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Minute)
 	defer cancel()
-	_, err := locks.OwnedLock("deploy/prod").Acquire(ctx, pipeline, time.Hour, []byte(commit))
+	lock := locks.OwnedLock("deploy/prod")
+	_, err := lock.Acquire(ctx, pipeline, time.Hour, []byte(commit))
 
 	var held *owned.HeldError
-	if errors.As(err, &held) && held.SameOwner {
-		return nil // an earlier run of this step acquired the lock
+	if errors.As(err, &held) && held.SameOwner { // this step is being retried
+		_, err = lock.Renew(ctx, pipeline, time.Hour)
 	}
 	return err
 }

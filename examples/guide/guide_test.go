@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/redlatch/redlatch"
+	"github.com/redlatch/redlatch/admin"
 	"github.com/redlatch/redlatch/internal/testkit/testenv"
 	"github.com/redlatch/redlatch/redlatchtest"
 )
@@ -190,11 +191,39 @@ func TestOppositeTransfersTakeTurns(t *testing.T) {
 	})
 }
 
+func TestReportIsRenderedUnderBothLocks(t *testing.T) {
+	withTwoProcesses(t, func(t *testing.T, a, b *redlatch.Provider, node *redlatchtest.Node) {
+		err := renderReport(t.Context(), a, func(ctx context.Context, token int64) error {
+			if state, _ := admin.Inspect(ctx, b.Mutex("report")); state.Holders[0].Token != token {
+				t.Errorf("got the token %d, but the mutex has %+v", token, state.Holders)
+			}
+			node.Restart()
+			<-ctx.Done()
+			return ctx.Err()
+		})
+		if !errors.Is(err, redlatch.ErrLost) || errors.Is(err, context.Canceled) {
+			t.Errorf("got %v after a restart, want ErrLost without a cancellation", err)
+		}
+
+		check(t, redlatch.Do(t.Context(), b.Semaphore("renderers", 3).LockerN(3), func(context.Context) error {
+			err := renderReport(t.Context(), a, nil)
+			if !errors.Is(err, redlatch.ErrNotAcquired) || errors.Is(err, redlatch.ErrNotRun) {
+				t.Errorf("got %v without a permit, want ErrNotAcquired without ErrNotRun", err)
+			}
+
+			time.AfterFunc(time.Second, func() { check(t, shutDown(a)) })
+			wantMessage(t, renderReport(t.Context(), a, nil), `"renderers": the provider is closed`)
+			return nil
+		}))
+	})
+}
+
 func TestDeploymentOutlivesTheProcessThatBeganIt(t *testing.T) {
 	withTwoProcesses(t, func(t *testing.T, a, b *redlatch.Provider, _ *redlatchtest.Node) {
 		check(t, beginDeployment(t.Context(), a, "pipeline-1", "f00d"))
 		check(t, a.Close())
 
+		time.Sleep(58 * time.Minute) // the retry must renew the lock, or it expires while the next pipeline waits
 		check(t, beginDeployment(t.Context(), b, "pipeline-1", "f00d"))
 		wantMessage(t, beginDeployment(t.Context(), b, "pipeline-2", "beef"), `held by "pipeline-1"`)
 		check(t, endDeployment(t.Context(), b, "pipeline-1"))

@@ -83,6 +83,7 @@ const fragmentProgram = `package main
 
 import (
 	"context"
+	"errors"
 	"log"
 
 	"github.com/redis/go-redis/v9"
@@ -97,6 +98,8 @@ var (
 	client3 = redis.NewClient(&redis.Options{Addr: "localhost:6381"})
 
 	locks, err = redlatch.New(nil, goredis.New(client1))
+
+	_ = errors.Is // not every fragment uses the package
 )
 
 func fragment(ctx context.Context, work func(context.Context) error) error {

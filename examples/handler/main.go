@@ -110,7 +110,7 @@ func run(listenAddr, redisAddr string) error {
 	client := redis.NewClient(&redis.Options{Addr: redisAddr})
 	defer client.Close()
 
-	locks, err := redlatch.New(&redlatch.Options{Observer: observe.Log(nil)}, goredis.New(client))
+	locks, err := redlatch.New(&redlatch.Options{KeyPrefix: "lock:", Observer: observe.Log(nil)}, goredis.New(client))
 	if err != nil {
 		return err
 	}

@@ -23,6 +23,9 @@ func leakLease(ctx context.Context, locks *redlatch.Provider) error {
 
 func remindAtMostOnceAMinute(ctx context.Context, locks *redlatch.Provider, remind Work) error {
 	lease, err := redlatch.HoldAtLeast(locks.Mutex("reminder"), time.Minute).TryLock(ctx)
+	if errors.Is(err, redlatch.ErrNotAcquired) {
+		return nil
+	}
 	if err != nil {
 		return err
 	}
