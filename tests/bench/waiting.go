@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"slices"
-	"strings"
 	"time"
 )
 
@@ -35,24 +34,19 @@ func (s schedule) arrivals(process int) (times []time.Duration) {
 func (b *bench) waiting(ctx context.Context) string {
 	contenders := slices.Concat(contendersNamed(libraries...), redlatchVariants)
 
-	var tables []string
+	var columns []column
 	for _, perSecond := range []int{20, 50} {
 		experiment, all := fmt.Sprint(perSecond, " requests/s"), make(results)
-		var bySeed []column
 		for seed := 1; seed <= b.rounds; seed++ {
 			s := schedule{Seed: uint64(seed), Requests: 1000, PerSecond: perSecond, Processes: 8}
-			r := b.measureWaits(ctx, contenders, s)
-			for name, samples := range r {
+			for name, samples := range b.measureWaits(ctx, contenders, s) {
 				all[name] = append(all[name], samples...)
 			}
-			bySeed = append(bySeed, column{fmt.Sprint("p99, seed ", seed), r, tailWait})
 		}
 		b.keepMedians(experiment, all)
-
-		medians := []column{{experiment + ": p50, ms", all, medianWait}, {"p99, ms", all, tailWait}}
-		tables = append(tables, comparisonTable(contenders, "", slices.Concat(medians, bySeed)...))
+		columns = append(columns, column{experiment + ": p50, ms", all, medianWait}, column{"p99, ms", all, tailWait})
 	}
-	return strings.Join(tables, "\n")
+	return comparisonTable(contenders, "", columns...)
 }
 
 const requestHold = 10 * time.Millisecond
