@@ -70,8 +70,8 @@ func HoldAtLeast(l Locker, d time.Duration) Locker {
 	return holdLimit{wrapper: wrap(l), isMinimum: true, apply: apply}.checked(d)
 }
 
-// HoldAtMost returns a Locker whose leases end d after they were acquired, with a cause that wraps [ErrLost]
-// and [ErrOverdue]. It is for work that might hang and block everyone else.
+// HoldAtMost returns a Locker whose leases end d after they were acquired, with a cause that wraps [ErrLost] and
+// [ErrOverdue]. It is for work that might hang. A second HoldAtMost replaces the first, even if it is longer.
 //
 // The lock passes to the next waiter when the holder releases it, or when it expires. To have the nodes free
 // it after exactly d, use a fixed TTL instead; see [LockOptions]. Unless d is positive and at most a year, every

@@ -51,8 +51,7 @@ var (
 	// Redis client has.
 	ErrClosed = errors.New("closed")
 
-	// ErrNoReply is wrapped by a [NodeError] when the node did not reply in time. A wait for another holder
-	// that times out is ErrNotAcquired instead.
+	// ErrNoReply is wrapped by a [NodeError] when the node did not reply in time.
 	ErrNoReply = errors.New("no reply")
 )
 

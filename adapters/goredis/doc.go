@@ -3,7 +3,8 @@
 //	locks, err := redlatch.New(&redlatch.Options{KeyPrefix: "lock:"}, goredis.New(client))
 //
 // The locks can share a client with the rest of the program. A client for one address needs no particular
-// options. For Sentinel, start from these, which need version 9.18:
+// options, but avoid a ReadTimeout of -1, GoFrame's default, with which it never gives up on a silent connection.
+// For Sentinel, start from these, which need version 9.18:
 //
 //	client := redis.NewFailoverClient(&redis.FailoverOptions{
 //		MasterName:    "main",
@@ -48,11 +49,8 @@
 // vanished without refusing connections, it dials it DialerRetries times for DialTimeout each, 25 s by default,
 // and leases on that shard may be lost. When a server stops replying, the adapter starts reloads that stop
 // dialing after 2 s. It cannot limit those that the client starts by itself, such as every
-// ClusterStateReloadInterval, so shortening that interval raises the risk.
-//
-// We made a primary vanish from a cluster of six servers, whose failovers took 5 and 14 s. With version 9.24.1
-// and the default Expiry, 3 of 192 clients with default options lost their lease, as did 12 of 96 that reloaded
-// every 2 s. With DialerRetries set to 1, none of 192 did, at either interval.
+// ClusterStateReloadInterval, so shortening that interval raises the risk. In our tests, 3 of 192 clients with
+// default options lost their lease in this way, and none with DialerRetries set to 1.
 //
 // # Retries
 //

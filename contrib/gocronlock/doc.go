@@ -10,4 +10,5 @@
 // Elector may skip or repeat a run.
 //
 // gocron does not pass the lock's context to the job, so a job is not interrupted if its lock is lost.
+// For the same reason, a job that locks the mutex with its own name waits forever, and gets no ErrDeadlock.
 package gocronlock

@@ -13,7 +13,6 @@ import (
 
 	"github.com/redlatch/redlatch"
 	"github.com/redlatch/redlatch/adapters/goredis"
-	"github.com/redlatch/redlatch/admin"
 	"github.com/redlatch/redlatch/election"
 	"github.com/redlatch/redlatch/observe"
 	"github.com/redlatch/redlatch/owned"
@@ -76,11 +75,6 @@ func refreshSession(ctx context.Context, session *redlatch.Mutex, refresh Work) 
 	})
 }
 
-func isLocked(ctx context.Context, session *redlatch.Mutex) (bool, error) {
-	state, err := admin.Inspect(ctx, session)
-	return err == nil && state.Held, err
-}
-
 func readThenUpdate(ctx context.Context, locks *redlatch.Provider, read, update Work) error {
 	catalog := locks.RWMutex("catalog")
 	if err := redlatch.Do(ctx, catalog.RLocker(), read); err != nil { // shared with other readers
@@ -97,14 +91,6 @@ func printJob(ctx context.Context, locks *redlatch.Provider, printOn func(contex
 	return permit.Run(ctx, func(ctx context.Context) error {
 		return printOn(ctx, permit.Slot()) // 0, 1 or 2, and different for each holder
 	})
-}
-
-func transcode(ctx context.Context, memory *redlatch.Semaphore, gigabytes int, work Work) error {
-	permits, err := memory.AcquireN(ctx, gigabytes)
-	if err != nil {
-		return err
-	}
-	return permits.Run(ctx, work)
 }
 
 func transfer(ctx context.Context, locks *redlatch.Provider, from, to string, move Work) error {

@@ -114,8 +114,8 @@ func TestPublishPassesRisingTokens(t *testing.T) {
 func TestSessionLockLastsForItsSecondTTL(t *testing.T) {
 	withTwoProcesses(t, func(t *testing.T, a, b *redlatch.Provider, _ *redlatchtest.Node) {
 		wantLocked := func(when string, want bool) {
-			if got, err := isLocked(t.Context(), b.Mutex("session/7")); got != want || err != nil {
-				t.Errorf("%s: isLocked = %v, %v; want %v", when, got, err, want)
+			if state, err := admin.Inspect(t.Context(), b.Mutex("session/7")); err != nil || state.Held != want {
+				t.Errorf("%s: Inspect = %+v, %v; want Held = %t", when, state, err, want)
 			}
 		}
 
@@ -164,18 +164,6 @@ func TestConcurrentPrintJobsGetDifferentPrinters(t *testing.T) {
 		}
 		if seconds := timeConcurrently(t, slices.Repeat([]func() error{job}, 6)...); seconds != 2 {
 			t.Errorf("took %d s, want 2", seconds)
-		}
-	})
-}
-
-func TestTranscodingsOverlapOnlyIfTheyFit(t *testing.T) {
-	withTwoProcesses(t, func(t *testing.T, a, _ *redlatch.Provider, _ *redlatchtest.Node) {
-		memory := a.Semaphore("memory", 16)
-		for gigabytes, want := range map[int]int{8: 1, 9: 2} {
-			job := func() error { return transcode(t.Context(), memory, gigabytes, workFor(time.Second)) }
-			if seconds := timeConcurrently(t, job, job); seconds != want {
-				t.Errorf("two jobs of %d GB took %d s, want %d", gigabytes, seconds, want)
-			}
 		}
 	})
 }
