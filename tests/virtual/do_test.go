@@ -323,14 +323,22 @@ func TestLossIsACancellationOnlyIfTheCallerHasCanceled(t *testing.T) {
 		}
 		loss := []error{redlatch.ErrLost, redlatch.ErrOverdue, errWork}
 
-		ctx, cancel := context.WithCancel(w.ctx)
-		time.AfterFunc(2*time.Second, cancel)
+		ctx, cancel := context.WithCancelCause(w.ctx)
+		time.AfterFunc(2*time.Second, func() { cancel(errRefused) })
 		w.wantError(redlatch.Do(ctx, mutex, stopSlowly), append(loss, context.Canceled)...)
 
 		// These contexts end too, but not because the caller has canceled them.
 		w.wantError(redlatch.Do(w.withTimeout(2*time.Second), mutex, stopSlowly), loss...)
 		lease := w.lock(mutex)
 		w.wantError(lease.Run(lease.Context(), stopSlowly), loss...)
+
+		// The loss may also be that of an inner lock.
+		err := redlatch.Do(w.ctx, w.newProcess().Mutex("outer"), func(ctx context.Context) error {
+			inner := w.lock(mutex)
+			return errors.Join(failWhenCanceled(inner.Bind(ctx)), inner.Release(ctx))
+		})
+		w.wantError(err, loss...)
+		w.wantMessage(err, errWork.Error(), "maximum hold time")
 	})
 }
 
@@ -340,7 +348,7 @@ func TestOuterRunReportsTheLossOfItsLock(t *testing.T) {
 		err := outer.Run(w.ctx, func(ctx context.Context) error {
 			err := redlatch.Do(ctx, p.Mutex("inner"), failWhenCanceled)
 			w.wantError(err, errWork, context.Canceled)
-			return err
+			return errors.Join(err, redlatch.ErrLost) // an inner loss must not stand in for the outer one
 		})
 		w.wantError(err, redlatch.ErrLost, redlatch.ErrOverdue, errWork)
 	})
