@@ -152,13 +152,14 @@ func BrokenConnection(err error) bool {
 	return errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF)
 }
 
-// OfContext returns the error of a context that has ended, together with its cause.
+// OfContext returns the error of a context that has ended. Its cause is only in the message, because that may be the
+// error of another lock, as in an errgroup, and would be mistaken for the outcome of this call.
 func OfContext(ctx context.Context) error {
 	err, cause := ctx.Err(), context.Cause(ctx)
 	if errors.Is(err, cause) {
 		return err
 	}
-	return fmt.Errorf("%w (%w)", err, cause)
+	return fmt.Errorf("%w (%v)", err, cause) //nolint:errorlint // the cause must not be wrapped
 }
 
 // Join is like [errors.Join], but keeps the message on one line, as logs need it.

@@ -119,13 +119,13 @@ func TestHasCodeMatchesWholeCodes(t *testing.T) {
 	}
 }
 
-func TestOfContextIncludesTheCause(t *testing.T) {
+func TestOfContextHasTheCauseOnlyInItsMessage(t *testing.T) {
 	for cause, want := range map[error]string{nil: "context canceled", io.EOF: "context canceled (EOF)"} {
 		ctx, cancel := context.WithCancelCause(context.Background())
 		cancel(cause)
 		err := failure.OfContext(ctx)
-		if err.Error() != want || !errors.Is(err, context.Canceled) || !errors.Is(err, context.Cause(ctx)) {
-			t.Errorf("OfContext = %q, want %q, wrapping both the error and the cause", err, want)
+		if err.Error() != want || !errors.Is(err, context.Canceled) || errors.Is(err, io.EOF) {
+			t.Errorf("OfContext = %q, want %q, wrapping only the context's error", err, want)
 		}
 	}
 }

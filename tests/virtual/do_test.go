@@ -183,6 +183,15 @@ var doOutcomes = []struct {
 		outcome: notRun, want: []error{redlatch.ErrNotRun, context.Canceled},
 	},
 	{
+		name: "the context has ended because another lock was busy",
+		setUp: func(c *doCall) {
+			ctx, cancel := context.WithCancelCause(c.ctx)
+			cancel(redlatch.ErrNotAcquired) // as an errgroup does
+			c.ctx = ctx
+		},
+		outcome: notRun, want: []error{redlatch.ErrNotRun, context.Canceled},
+	},
+	{
 		name:    "the nodes are down",
 		setUp:   func(c *doCall) { c.eachNode(func(n *node) { n.Crash(sim.KeepAll) }) },
 		outcome: notRun, want: []error{redlatch.ErrNotRun, errNode},
