@@ -61,7 +61,7 @@ type Locker = core.Locker
 //   - [core.Lease.Context] ends before anyone else can acquire the lock. [core.Lease.Bind] combines that with a
 //     context of yours.
 //   - [core.Lease.Token] returns the fencing token, which is higher than that of every earlier holder; for a permit,
-//     of every earlier holder of its slot.
+//     of every earlier holder of its slot. It is 0 for readers and for [LockAll].
 //   - [core.Lease.Extend] sets a new TTL, if the lock has a fixed one.
 //   - [core.Lease.Confirm] asks the nodes whether they still have the lock.
 //   - [core.Lease.Slot] tells the holders of a semaphore apart.

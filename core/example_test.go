@@ -33,8 +33,8 @@ func ExampleLease_Token() {
 	}
 
 	err = lease.Run(ctx, func(ctx context.Context) error {
-		if lease.Token() <= 0 {
-			return errors.New("the lease has no fencing token") // as that of a reader, or of LockAll
+		if lease.Token() <= 0 { // a mutex always has a token, but a read lock or LockAll does not
+			return errors.New("the lease has no fencing token")
 		}
 		result, err := db.ExecContext(ctx,
 			"UPDATE reports SET body = $1, token = $2 WHERE name = 'daily' AND token <= $2",
@@ -94,7 +94,7 @@ func ExampleLease_HoldAtLeast() {
 		if err := writeReport(ctx); err != nil {
 			return err
 		}
-		return lease.HoldAtLeast(ctx, time.Hour)
+		return lease.HoldAtLeast(context.WithoutCancel(ctx), time.Hour) // even if ctx has just ended
 	})
 	if err != nil {
 		log.Print(err)

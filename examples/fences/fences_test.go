@@ -21,7 +21,8 @@ import (
 // testFence has two holders write one after the other, and then delivers a delayed write of the first.
 func testFence(t *testing.T, write func(body string, token int64) error, read func(body *string) error) {
 	for _, token := range []int64{0, -1} { // the fence is still empty, so these are not stale
-		if err := write("unfenced", token); !errors.Is(err, fences.ErrNoToken) {
+		err := write("unfenced", token)
+		if !errors.Is(err, fences.ErrNoToken) || errors.Is(err, fences.ErrStaleToken) {
 			t.Errorf("a write with the token %d returned %v, want ErrNoToken", token, err)
 		}
 	}

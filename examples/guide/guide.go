@@ -51,7 +51,7 @@ func compactIfIdle(ctx context.Context, locks *redlatch.Provider, compact Work) 
 	if err != nil {
 		return err
 	}
-	return lease.Run(ctx, compact) // releases the lease afterwards
+	return lease.Run(ctx, compact)
 }
 
 func publish(ctx context.Context, locks *redlatch.Provider, save func(context.Context, int64) error) error {
@@ -73,14 +73,6 @@ func refreshSession(ctx context.Context, session *redlatch.Mutex, refresh Work) 
 		}
 		return refresh(ctx)
 	})
-}
-
-func readThenUpdate(ctx context.Context, locks *redlatch.Provider, read, update Work) error {
-	catalog := locks.RWMutex("catalog")
-	if err := redlatch.Do(ctx, catalog.RLocker(), read); err != nil { // shared with other readers
-		return err
-	}
-	return redlatch.Do(ctx, catalog, update) // exclusive
 }
 
 func printJob(ctx context.Context, locks *redlatch.Provider, printOn func(context.Context, int) error) error {

@@ -137,18 +137,6 @@ func TestSessionLockLastsForItsSecondTTL(t *testing.T) {
 	})
 }
 
-func TestReadsOverlapButUpdatesDoNot(t *testing.T) {
-	withTwoProcesses(t, func(t *testing.T, a, b *redlatch.Provider, _ *redlatchtest.Node) {
-		read, update := workFor(time.Second), workFor(10*time.Second)
-		seconds := timeConcurrently(t,
-			func() error { return readThenUpdate(t.Context(), a, read, update) },
-			func() error { return readThenUpdate(t.Context(), b, read, update) })
-		if seconds != 21 {
-			t.Errorf("took %d s, want 21", seconds)
-		}
-	})
-}
-
 func TestConcurrentPrintJobsGetDifferentPrinters(t *testing.T) {
 	withTwoProcesses(t, func(t *testing.T, a, _ *redlatch.Provider, _ *redlatchtest.Node) {
 		var printers [3]sync.Mutex

@@ -113,6 +113,9 @@ var storeScript = redis.NewScript(`
 
 // store saves token and the given fields and values, unless a higher token has been saved.
 func (b *backend) store(r *http.Request, token int64, fields ...any) error {
+	if token <= 0 {
+		return errors.New("the lock has no fencing token")
+	}
 	args := append([]any{token}, fields...)
 	stored, err := storeScript.Run(r.Context(), b.client, []string{stateKey(r)}, args...).Bool()
 	if err == nil && !stored {

@@ -16,7 +16,7 @@ type ledger struct{ highestToken int64 }
 // holder has written.
 func (l *ledger) write(token int64) bool {
 	l.highestToken = max(l.highestToken, token)
-	return token == l.highestToken
+	return token > 0 && token == l.highestToken
 }
 
 func (t *tour) partition(ctx context.Context) error {
