@@ -16,9 +16,13 @@ func ExampleLease() {
 	if err != nil {
 		log.Fatal(err)
 	}
+	defer func() {
+		if err := lease.Release(ctx); errors.Is(err, core.ErrLost) {
+			log.Print("the work was not protected throughout: ", err)
+		}
+	}()
 
-	err = writeReport(lease.Bind(ctx))
-	if err := errors.Join(err, lease.Release(ctx)); err != nil {
+	if err := writeReport(lease.Bind(ctx)); err != nil {
 		log.Print(err)
 	}
 }
