@@ -10,7 +10,6 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"testing"
 	"time"
 
@@ -277,16 +276,14 @@ func TestCallsDoNotPileUpBehindOneNode(t *testing.T) {
 
 	for name, tt := range map[string]struct {
 		call        func(*owned.Lock) error
-		reply       fake.Handler
 		load, drain time.Duration // for how long calls arrive, and how much longer the node may get them
 	}{
-		"reads, slow node":       {get, heldByAlice, 30 * time.Second, 0},
-		"releases, failing node": {release, fake.Error("ERR Connection timed out"), 30 * time.Second, 3 * time.Second},
-		"releases, slow node":    {release, heldByAlice, 80 * time.Second, tuning.MaxNodeLag + 3*time.Second},
+		"reads":    {get, 30 * time.Second, 0},
+		"releases": {release, 80 * time.Second, tuning.MaxNodeLag + 3*time.Second},
 	} {
 		fake.Subtest(t, name, func(t *testing.T) {
-			lock, nodes := newLock(t, heldByAlice, heldByAlice, fake.After(roundTrip, tt.reply))
-			nodes[2].On("remove", fake.After(roundTrip, tt.reply))
+			lock, nodes := newLock(t, heldByAlice, heldByAlice, fake.After(roundTrip, heldByAlice))
+			nodes[2].On("remove", fake.After(roundTrip, heldByAlice))
 
 			var callers sync.WaitGroup
 			for ; fake.Now() < tt.load; time.Sleep(interval) {
@@ -311,13 +308,7 @@ func TestDistantNodeGetsEveryWriteOfABurst(t *testing.T) {
 	} {
 		fake.Subtest(t, script, func(t *testing.T) {
 			lock, nodes := newLock(t, heldByAlice, heldByAlice, fake.After(200*ms, heldByAlice))
-			var isLoading atomic.Bool
-			nodes[2].On(script, fake.After(200*ms, func(c fake.Call) any {
-				if isLoading.Load() {
-					return fake.Loading(c)
-				}
-				return fake.OK(c)
-			}))
+			nodes[2].On(script, fake.After(200*ms, fake.OK))
 
 			var callers sync.WaitGroup
 			for range calls {
@@ -325,11 +316,7 @@ func TestDistantNodeGetsEveryWriteOfABurst(t *testing.T) {
 			}
 			callers.Wait()
 
-			// A brief fault, just when the calls have been waiting for Timeout.
-			fake.Sleep(2500 * ms)
-			isLoading.Store(true)
-			fake.Sleep(time.Second)
-			isLoading.Store(false)
+			fake.Sleep(3500 * ms) // longer than Timeout
 			want.Equal(t, "some calls are still queued", nodes[2].Count(script) < calls, true)
 
 			fake.Sleep(time.Hour)

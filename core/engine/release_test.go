@@ -4,6 +4,7 @@ package engine_test
 
 import (
 	"context"
+	"strconv"
 	"testing"
 	"time"
 
@@ -11,6 +12,7 @@ import (
 	"github.com/redlatch/redlatch/core/engine"
 	"github.com/redlatch/redlatch/internal/testkit/fake"
 	"github.com/redlatch/redlatch/internal/testkit/want"
+	"github.com/redlatch/redlatch/internal/tuning"
 	"github.com/redlatch/redlatch/observe"
 	"github.com/redlatch/redlatch/redlock"
 )
@@ -98,6 +100,29 @@ func TestFailedReleaseIsRetriedInTheBackground(t *testing.T) {
 		fake.Sleep(time.Minute)
 		want.Equal(t, "releases", node.Millis("release"), []int{0, 10, 30, 70})
 		want.Equal(t, "events", events.Summary(observe.Released, observe.Abandoned), []string{"released"})
+	})
+}
+
+// The calls of the other leases fill all the batches that may be in flight, for longer than MaxNodeLag.
+func TestDroppedExtensionAndReleaseAreRetried(t *testing.T) {
+	fake.Run(t, func(t *testing.T) {
+		var events fake.Events
+		node := fake.NewNode()
+		node.On("extend", fake.After(40*time.Second, fake.OK))
+		node.On("release", fake.After(40*time.Second, fake.OK))
+		eng := fake.NewEngine(t, &core.Options{Expiry: time.Hour, Timeout: time.Minute, Observer: events.Observe}, node)
+		for i := range tuning.MaxBatchesInFlight {
+			other := fake.Lock(t, redlock.NewMutex(eng, strconv.Itoa(i)))
+			time.AfterFunc(70*time.Minute, func() { want.NoError(t, other.Release(t.Context())) })
+			fake.Sleep(ms)
+		}
+		lease := fake.Lock(t, redlock.NewMutex(eng, "m"))
+
+		fake.Sleep(70 * time.Minute)
+		want.ErrorContains(t, events.Of(observe.ExtensionFailed)[0].Err, "never sent")
+		want.ErrorContains(t, lease.Release(t.Context()), "never sent")
+		fake.Sleep(time.Second)
+		want.Equal(t, "the lock that was released last", node.Last("release").Keys[0], "m")
 	})
 }
 

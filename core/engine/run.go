@@ -50,7 +50,7 @@ func (req *RunRequest) isSatisfiedBy(results []Result) bool {
 // majority replies, the error wraps the [core.NodeError] of each node that failed.
 //
 // Unless req.ReadOnly is set, the slower nodes still get the script, and [Engine.Close] waits for them. But a call that
-// is still queued is dropped if ctx ends, or if its node keeps failing or is too far behind.
+// is still queued is dropped if ctx ends, or if its node is too far behind.
 func (r *Resource) Run(ctx context.Context, req RunRequest) ([]Result, error) {
 	if err := r.beginCall(ctx); err != nil {
 		return nil, r.Wrap(err)
@@ -62,22 +62,21 @@ func (r *Resource) Run(ctx context.Context, req RunRequest) ([]Result, error) {
 		keys = r.heldKeys()
 	}
 
+	callCtx := ctx
+	if req.ReadOnly {
+		var cancel context.CancelFunc
+		callCtx, cancel = context.WithCancel(ctx)
+		defer cancel()
+	}
+
 	start := time.Now()
 	responses := make(chan nodeResult, len(r.nodes))
 	for _, n := range r.nodes {
-		callCtx, cancel := context.WithCancel(ctx)
-		if req.ReadOnly {
-			defer cancel()
-		} else {
-			defer n.dropIfStuck(callCtx, cancel, start.Add(tuning.MaxNodeLag))
-		}
-
 		c := &transport.Call{Ctx: callCtx, Script: req.Script, Keys: keys, Args: req.Args, Replicate: req.Replicate}
 		if req.NodeArgs != nil {
 			c.Args = append(slices.Clip(c.Args), req.NodeArgs[n.index])
 		}
 		c.Done = func(res transport.Result) {
-			cancel()
 			responses <- nodeResult{n.index, n.export(res)}
 			r.engine.backgroundWork.done()
 		}
@@ -104,22 +103,6 @@ func (r *Resource) Run(ctx context.Context, req RunRequest) ([]Result, error) {
 	default:
 		return nil, r.Wrap(failure.Join(failures...))
 	}
-}
-
-// dropIfStuck keeps calls from piling up in the node's queue after Run has returned, since the caller's context may
-// never end. It checks once per Timeout until the call is done, and cancels it if the node has been failing for that
-// long, or keepUntil has passed. A burst or a brief fault drops no queued call, because that may be a release.
-func (n *node) dropIfStuck(callCtx context.Context, cancel context.CancelFunc, keepUntil time.Time) {
-	if callCtx.Err() != nil {
-		return
-	}
-	timeout := n.engine.opts.Timeout
-	time.AfterFunc(timeout, func() {
-		if n.HasFailedFor(timeout) || time.Now().After(keepUntil) {
-			cancel()
-		}
-		n.dropIfStuck(callCtx, cancel, keepUntil)
-	})
 }
 
 type nodeResult struct {

@@ -60,9 +60,8 @@ const (
 	MaxSpeculativeReleases = 4 * MaxBatchSize * MaxBatchesInFlight
 	MaxSpeculativeFailures = MaxBatchSize
 
-	// MaxNodeLag is how long a call that a majority has answered stays queued for a node that works, but has fallen
-	// behind. It lets a distant node finish a burst of some thousands of calls. Under a sustained overload, each
-	// call takes a few kilobytes for that long.
+	// MaxNodeLag is how long a call stays queued for a node that has fallen behind. It lets a distant node finish a
+	// burst of some thousands of calls. Under a sustained overload, each call takes a few kilobytes for that long.
 	MaxNodeLag = 30 * time.Second
 
 	// MaxMessagesPerScript bounds the messages to holders that one script publishes, because the server

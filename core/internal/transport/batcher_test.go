@@ -93,6 +93,26 @@ func TestCanceledCallIsNeverSent(t *testing.T) {
 	})
 }
 
+func TestCallIsDroppedAfterMaxNodeLag(t *testing.T) {
+	fake.Run(t, func(t *testing.T) {
+		server := fake.NewNode()
+		node := newNode(t, &core.Options{Timeout: time.Hour}, server)
+		occupyAllSlots(t, node, server, fake.After(tuning.MaxNodeLag, fake.OK))
+		tooOld := send(t, node, "too old")
+		fake.Sleep(ms)
+		justInTime := send(t, node, "just in time")
+
+		result := tooOld.wait()
+		want.ErrorIs(t, result.Err, core.ErrNoReply)
+		want.ErrorContains(t, result.Err, "queued for 30s")
+		want.Equal(t, "temporary", node.Wrap(result.Err).Temporary(), true)
+		want.Equal(t, "result", result, transport.Result{Err: result.Err})
+		want.NoError(t, node.LatestFailure())
+		want.NoError(t, justInTime.wait().Err)
+		want.Equal(t, "calls", server.Count("work"), tuning.MaxBatchesInFlight+1)
+	})
+}
+
 func TestLanesDoNotDelayEachOther(t *testing.T) {
 	fake.Run(t, func(t *testing.T) {
 		server := fake.NewNode()

@@ -21,6 +21,8 @@ type Call struct {
 	// IsUrgent, if not nil, reports whether the call now matters more than the application's own use of its
 	// pool, so that more copies of it may be sent. It must not block or lock a mutex.
 	IsUrgent func() bool
+
+	queuedAt time.Time // when it was last passed to Send
 }
 
 // A Result is the outcome of a call.
