@@ -85,20 +85,25 @@ func TestMissingRepliesAreAnError(t *testing.T) {
 	})
 }
 
+// A write shares its batch with a read, which comes first. If the read's script is not cached, it is sent again alone,
+// and needs no WAIT then.
 func TestMissingReplicasFailOnlyTheCallsThatNeedThem(t *testing.T) {
-	fake.Run(t, func(t *testing.T) {
-		server := fake.NewNode()
-		node := newNode(t, &core.Options{MinReplicas: 1}, server)
-		server.On("work", fake.After(10*ms, fake.OK))
-		sendMany(t, node, "slow", tuning.MaxReplicatedBatchesInFlight) // the next calls queue behind these
+	for name, firstReply := range map[string]fake.Handler{"cached": fake.OK, "uncached": fake.Reply(core.ErrNoScript)} {
+		fake.Subtest(t, name, func(t *testing.T) {
+			server := fake.NewNode()
+			node := newNode(t, &core.Options{MinReplicas: 1}, server)
+			server.On("work", fake.After(10*ms, fake.OK))
+			sendMany(t, node, "slow", tuning.MaxReplicatedBatchesInFlight) // the next calls queue behind these
 
-		c := newCall(t, "other")
-		c.Replicate = false
-		replicated, unreplicated := send(t, node, "key"), start(node, c)
-		want.ErrorContains(t, replicated.wait().ReplicationErr, "NOREPLICAS")
-		want.NoError(t, unreplicated.wait().ReplicationErr)
-		want.Equal(t, "batch size", server.Last("work").BatchSize, 2)
-	})
+			server.On("work", firstReply, fake.OK)
+			c := newCall(t, "other")
+			c.Replicate = false
+			read, write := start(node, c), send(t, node, "key")
+			want.ErrorContains(t, write.wait().ReplicationErr, "NOREPLICAS")
+			want.NoError(t, read.wait().ReplicationErr)
+			want.Equal(t, "batch size", server.Calls("work")[tuning.MaxReplicatedBatchesInFlight].BatchSize, 2)
+		})
+	}
 }
 
 func TestWaitingForReplicasDoesNotCauseRetransmissions(t *testing.T) {
