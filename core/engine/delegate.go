@@ -185,9 +185,9 @@ func (d *delegate) tokensToRequest() int {
 // takeCaller removes the caller that gets the acquired lock from the queue, and starts a cohort if others
 // can get the lock from that caller. It returns nil if the delegate has been canceled.
 func (d *delegate) takeCaller(acquired Acquired) (*caller, *cohort) {
-	q := d.queue
-	q.resource.engine.mu.Lock()
-	defer q.resource.engine.mu.Unlock()
+	q, engine := d.queue, d.queue.resource.engine
+	engine.mu.Lock()
+	defer engine.mu.Unlock()
 	if d.ctx.Err() != nil {
 		return nil, nil
 	}
@@ -195,8 +195,13 @@ func (d *delegate) takeCaller(acquired Acquired) (*caller, *cohort) {
 	q.removeDelegateLocked(d)
 	c := q.takeLocked(d.group.resource)
 
+	// A poll that gets the lock is free, or the budget would limit grants too. A first attempt was no poll.
+	if wasQueued := d.ticket.number != 0; wasQueued {
+		engine.pollsPaidAt = engine.pollsPaidAt.Add(-tuning.EarlyPollCost)
+	}
+
 	// The nodes may have room for the other delegates too, and be unable to notify them.
-	if !q.resource.engine.notifier.isLive() {
+	if !engine.notifier.isLive() {
 		for _, other := range q.delegates {
 			other.refreshAt = time.Time{}
 		}

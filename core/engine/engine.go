@@ -39,14 +39,15 @@ type Engine struct {
 	background     context.Context // canceled by Close once the user work has ended
 	stopBackground context.CancelFunc
 
-	mu         sync.Mutex
-	draining   atomic.Bool // Shutdown or Close has been called, so no new lease may start; set with mu held
-	closed     bool        // Close has been called
-	queues     map[queueKey]*localQueue
-	groups     map[groupKey]*callerGroup // of all the queues
-	held       list.List                 // of *heldLock; the one that was acquired or checked longest ago is first
-	checkTimer *time.Timer               // pending while any lock is held
-	lastCheck  Instant                   // when checkTimer was started
+	mu          sync.Mutex
+	draining    atomic.Bool // Shutdown or Close has been called, so no new lease may start; set with mu held
+	closed      bool        // Close has been called
+	queues      map[queueKey]*localQueue
+	groups      map[groupKey]*callerGroup // of all the queues
+	held        list.List                 // of *heldLock; the one that was acquired or checked longest ago is first
+	checkTimer  *time.Timer               // pending while any lock is held
+	lastCheck   Instant                   // when checkTimer was started
+	pollsPaidAt time.Time                 // when the budget for early polls will be full again; see allowEarlyPoll
 
 	mayCheckAll atomic.Bool // checks are enabled, and no loss has been found in this interval
 }

@@ -3,7 +3,10 @@
 package engine_test
 
 import (
+	"cmp"
 	"slices"
+	"strconv"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -147,6 +150,61 @@ func TestUnsubscribedWaiterSlowsDownUnlessItAdvances(t *testing.T) {
 			want.Equal(t, "polls in the second in which it advances", pollsIn(time.Second), 20)
 		})
 	}
+}
+
+// Each waiter is first in its queue, so it wants to poll after 10 ms. Usually, it would poll after 100 ms.
+func TestEarlyPollsShareOneBudget(t *testing.T) {
+	const waiters = 300
+	for name, tt := range map[string]struct {
+		opts  *core.Options
+		reply fake.Handler
+		polls int // in 50 ms
+	}{
+		"100 at once, and then one a millisecond": {nil, queuedAt(1), 140},
+		"polls that get the lock are free":        {nil, grant, waiters},
+		"usual polls are not limited":             {&core.Options{MaxBusyWait: 10 * ms}, queuedAt(1), 5 * waiters},
+	} {
+		fake.Subtest(t, name, func(t *testing.T) {
+			node := fake.NewNode()
+			node.On("acquire", queuedAt(1))
+			eng := fake.NewEngine(t, tt.opts, node.Basic())
+			for i := range waiters {
+				fake.Go(t.Context(), redlock.NewMutex(eng, strconv.Itoa(i)).Lock)
+			}
+			node.On("acquire", tt.reply)
+			fake.Sleep(15 * ms)
+
+			node.On("acquire", grant, tt.reply)
+			fake.Lock(t, redlock.NewMutex(eng, "free")) // without a poll, so it must not add to the budget
+			fake.Sleep(35 * ms)
+			want.Equal(t, "polls", node.Count("acquire")-waiters-1, tt.polls)
+		})
+	}
+}
+
+// The waiters behind long holds make 3,000 usual polls a second, and all the readers but the first postpone theirs.
+func TestUsualAndPostponedPollsAreNotCharged(t *testing.T) {
+	fake.Run(t, func(t *testing.T) {
+		node := fake.NewNode()
+		var tickets atomic.Int64
+		node.On("acquire", func(c fake.Call) any {
+			ticket, _ := strconv.Atoi(c.Arg(acquireTicket)) // a new waiter has none
+			return fake.Queue(cmp.Or(ticket, int(tickets.Add(1))))(c)
+		})
+		eng := fake.NewEngine(t, nil, node.Basic())
+		for i := range 300 {
+			fake.Go(t.Context(), redlock.NewMutex(eng, strconv.Itoa(i)).Lock)
+			fake.Sleep(ms / 3)
+		}
+		fake.Sleep(time.Second)
+
+		for range tuning.MaxWaitersPerLock {
+			fake.Go(t.Context(), redlock.NewRWMutex(eng, "m").RLock)
+		}
+		fake.Sleep(50 * ms)
+		reads := slices.DeleteFunc(node.Calls("acquire"), func(c fake.Call) bool { return c.Arg(acquireMode) != "read" })
+		want.Equal(t, "polls of the first reader", len(reads)-tuning.MaxWaitersPerLock, 5)
+	})
 }
 
 func TestSubscriptionIsOpenOnlyWhileNeeded(t *testing.T) {

@@ -96,6 +96,11 @@ const (
 	// hold, it is back at UnsubscribedPollInterval within a second, after about ten extra polls.
 	StalledPollDivisor = 3
 
+	// EarlyPollCost and MaxEarlyPollDebt let a provider's waiters make 1,000 polls a second sooner than usual, and 100
+	// at once. That is enough for five busy locks, and about doubles the calls for a hundred.
+	EarlyPollCost    = time.Millisecond
+	MaxEarlyPollDebt = 100 * EarlyPollCost
+
 	// HeartbeatInterval is how long a subscription may be silent before it is tested. Waiters poll
 	// meanwhile, so this only bounds how long hand-overs are slow after a connection dies.
 	HeartbeatInterval = 2 * time.Second
