@@ -104,7 +104,7 @@ func TestFailedReleaseIsRetriedInTheBackground(t *testing.T) {
 }
 
 // The calls of the other leases fill all the batches that may be in flight, for longer than MaxNodeLag.
-func TestDroppedExtensionAndReleaseAreRetried(t *testing.T) {
+func TestBacklogDropsAReleaseButNoAutomaticExtension(t *testing.T) {
 	fake.Run(t, func(t *testing.T) {
 		var events fake.Events
 		node := fake.NewNode()
@@ -119,10 +119,10 @@ func TestDroppedExtensionAndReleaseAreRetried(t *testing.T) {
 		lease := fake.Lock(t, redlock.NewMutex(eng, "m"))
 
 		fake.Sleep(70 * time.Minute)
-		want.ErrorContains(t, events.Of(observe.ExtensionFailed)[0].Err, "never sent")
+		want.Equal(t, "events", events.Summary(observe.ExtensionFailed), nil)
 		want.ErrorContains(t, lease.Release(t.Context()), "never sent")
 		fake.Sleep(time.Second)
-		want.Equal(t, "the lock that was released last", node.Last("release").Keys[0], "m")
+		want.Equal(t, "the release that was retried", node.Last("release").Keys[0], "m")
 	})
 }
 

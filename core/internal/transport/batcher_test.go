@@ -99,6 +99,9 @@ func TestCallIsDroppedAfterMaxNodeLag(t *testing.T) {
 		node := newNode(t, &core.Options{Timeout: time.Hour}, server)
 		occupyAllSlots(t, node, server, fake.After(tuning.MaxNodeLag, fake.OK))
 		tooOld := send(t, node, "too old")
+		c := newCall(t, "has a deadline")
+		c.Deadline = time.Now().Add(time.Hour)
+		withDeadline := start(node, c)
 		fake.Sleep(ms)
 		justInTime := send(t, node, "just in time")
 
@@ -109,7 +112,8 @@ func TestCallIsDroppedAfterMaxNodeLag(t *testing.T) {
 		want.Equal(t, "result", result, transport.Result{Err: result.Err})
 		want.NoError(t, node.LatestFailure())
 		want.NoError(t, justInTime.wait().Err)
-		want.Equal(t, "calls", server.Count("work"), tuning.MaxBatchesInFlight+1)
+		want.NoError(t, withDeadline.wait().Err)
+		want.Equal(t, "calls", server.Count("work"), tuning.MaxBatchesInFlight+2)
 	})
 }
 

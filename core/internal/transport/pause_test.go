@@ -10,6 +10,7 @@ import (
 	"github.com/redlatch/redlatch/core/internal/transport"
 	"github.com/redlatch/redlatch/internal/testkit/fake"
 	"github.com/redlatch/redlatch/internal/testkit/want"
+	"github.com/redlatch/redlatch/internal/tuning"
 	"github.com/redlatch/redlatch/observe"
 )
 
@@ -53,6 +54,16 @@ func TestPauseDoesNotCountTowardTheRoundTrip(t *testing.T) {
 
 		want.Equal(t, "pause during the next call", group.PausedSince(call(t, node).SentAt), 0)
 		want.Equal(t, "round trip", node.RoundTrip(), 100*ms)
+	})
+}
+
+func TestPauseDoesNotCountTowardMaxNodeLag(t *testing.T) {
+	fake.Run(t, func(t *testing.T) {
+		server := fake.NewNode()
+		node := newNode(t, &core.Options{Timeout: time.Hour}, server)
+		occupyAllSlots(t, node, server, fake.After(tuning.MaxNodeLag, fake.OK))
+		time.AfterFunc(ms, func() { server.StepWallClock(time.Hour) })
+		want.NoError(t, callErr(t, node))
 	})
 }
 
