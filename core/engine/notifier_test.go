@@ -152,32 +152,37 @@ func TestUnsubscribedWaiterSlowsDownUnlessItAdvances(t *testing.T) {
 	}
 }
 
-// Each waiter is first in its queue, so it wants to poll after 10 ms. Usually, it would poll after 100 ms.
+// Each waiter is first in its queue, so without a subscription it wants to poll after 10 ms.
 func TestEarlyPollsShareOneBudget(t *testing.T) {
 	const waiters = 300
+	usualAfter15ms := &core.Options{MaxBusyWait: 20 * ms}
 	for name, tt := range map[string]struct {
-		opts  *core.Options
-		reply fake.Handler
-		polls int // in 50 ms
+		opts             *core.Options
+		subscribe, reply fake.Handler
+		until            time.Duration
+		polls            int
 	}{
-		"100 at once, and then one a millisecond": {nil, queuedAt(1), 140},
-		"polls that get the lock are free":        {nil, grant, waiters},
-		"usual polls are not limited":             {&core.Options{MaxBusyWait: 10 * ms}, queuedAt(1), 5 * waiters},
+		"100 at once, then one a millisecond": {nil, fake.NoAuth, queuedAt(1), 50 * ms, 140},
+		"polls that get the lock are free":    {nil, fake.NoAuth, grant, 50 * ms, waiters},
+		"the others poll as usual":            {usualAfter15ms, fake.NoAuth, queuedAt(1), 15 * ms, waiters},
+		"subscribed waiters are not limited":  {usualAfter15ms, fake.OK, queuedAt(1), 15 * ms, waiters},
 	} {
 		fake.Subtest(t, name, func(t *testing.T) {
 			node := fake.NewNode()
+			node.On("subscribe", tt.subscribe)
 			node.On("acquire", queuedAt(1))
-			eng := fake.NewEngine(t, tt.opts, node.Basic())
+			eng := fake.NewEngine(t, tt.opts, node)
 			for i := range waiters {
 				fake.Go(t.Context(), redlock.NewMutex(eng, strconv.Itoa(i)).Lock)
 			}
+			before := node.Count("acquire")
 			node.On("acquire", tt.reply)
 			fake.Sleep(15 * ms)
 
 			node.On("acquire", grant, tt.reply)
 			fake.Lock(t, redlock.NewMutex(eng, "free")) // without a poll, so it must not add to the budget
-			fake.Sleep(35 * ms)
-			want.Equal(t, "polls", node.Count("acquire")-waiters-1, tt.polls)
+			fake.Sleep(tt.until - fake.Now())
+			want.Equal(t, "polls", node.Count("acquire")-before-1, tt.polls)
 		})
 	}
 }
