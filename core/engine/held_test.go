@@ -185,6 +185,17 @@ func TestConfirm(t *testing.T) {
 	})
 }
 
+func TestConfirmDoesNotPostponeAutomaticExtensions(t *testing.T) {
+	fake.Run(t, func(t *testing.T) {
+		node := fake.NewNode()
+		lease := fake.Lock(t, newMutex(t, nil, node))
+		fake.Sleep(5 * time.Second)
+		want.NoError(t, lease.Confirm(t.Context()))
+		fake.Sleep(15 * time.Second)
+		want.Equal(t, "extensions", node.Millis("extend"), []int{5000, 10000, 20000})
+	})
+}
+
 func TestConfirmTimesOutBehindAutomaticExtensions(t *testing.T) {
 	fake.Run(t, func(t *testing.T) {
 		node := fake.NewNode()
