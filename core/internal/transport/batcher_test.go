@@ -100,8 +100,10 @@ func TestCallIsDroppedAfterMaxNodeLag(t *testing.T) {
 		occupyAllSlots(t, node, server, fake.After(tuning.MaxNodeLag, fake.OK))
 		tooOld := send(t, node, "too old")
 		c := newCall(t, "has a deadline")
+		c.Deadline = time.Now().Add(time.Second)
+		afterDeadline := start(node, c)
 		c.Deadline = time.Now().Add(time.Hour)
-		withDeadline := start(node, c)
+		beforeDeadline := start(node, c)
 		fake.Sleep(ms)
 		justInTime := send(t, node, "just in time")
 
@@ -112,7 +114,8 @@ func TestCallIsDroppedAfterMaxNodeLag(t *testing.T) {
 		want.Equal(t, "result", result, transport.Result{Err: result.Err})
 		want.NoError(t, node.LatestFailure())
 		want.NoError(t, justInTime.wait().Err)
-		want.NoError(t, withDeadline.wait().Err)
+		want.ErrorContains(t, afterDeadline.wait().Err, "never sent")
+		want.NoError(t, beforeDeadline.wait().Err)
 		want.Equal(t, "calls", server.Count("work"), tuning.MaxBatchesInFlight+2)
 	})
 }

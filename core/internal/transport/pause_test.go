@@ -64,6 +64,10 @@ func TestPauseDoesNotCountTowardMaxNodeLag(t *testing.T) {
 		occupyAllSlots(t, node, server, fake.After(tuning.MaxNodeLag, fake.OK))
 		time.AfterFunc(ms, func() { server.StepWallClock(time.Hour) })
 		want.NoError(t, callErr(t, node))
+
+		fake.Sleep(time.Minute)
+		occupyAllSlots(t, node, server, fake.After(tuning.MaxNodeLag, fake.OK))
+		want.ErrorContains(t, callErr(t, node), "never sent") // it was queued after the pause
 	})
 }
 
