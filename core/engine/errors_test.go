@@ -8,14 +8,19 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"strconv"
 	"strings"
+	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/redlatch/redlatch/core"
+	"github.com/redlatch/redlatch/core/engine"
 	"github.com/redlatch/redlatch/internal/testkit/fake"
 	"github.com/redlatch/redlatch/internal/testkit/want"
 	"github.com/redlatch/redlatch/observe"
+	"github.com/redlatch/redlatch/redlock"
 )
 
 type addressedNode struct{ *fake.Node }
@@ -101,6 +106,42 @@ func TestErrorsOfLock(t *testing.T) {
 			namesNode := strings.Contains(tt.message, node0)
 			want.Equal(t, "wraps a NodeError", errors.As(err, new(*core.NodeError)), namesNode)
 			want.Equal(t, "events", events.Summary(observe.NotAcquired), []string{"not acquired: " + string(tt.reason)})
+		})
+	}
+}
+
+// The node is healthy, but more goroutines call than it can serve in time. Callers of one lock wait in its local
+// queue, and the others in the queue of calls to be sent.
+func TestBurstBlamesNoHealthyNode(t *testing.T) {
+	const callers = 6000
+	type lockFunc = func(context.Context) (*core.Lease, error)
+	for name, lockOf := range map[string]func(eng *engine.Engine, name string) lockFunc{
+		"one lock": func(eng *engine.Engine, _ string) lockFunc { return redlock.NewRWMutex(eng, "m").RLock },
+		"Lock":     func(eng *engine.Engine, name string) lockFunc { return redlock.NewMutex(eng, name).Lock },
+		"TryLock":  func(eng *engine.Engine, name string) lockFunc { return redlock.NewMutex(eng, name).TryLock },
+	} {
+		fake.Subtest(t, name, func(t *testing.T) {
+			node := fake.NewNode()
+			node.On("acquire", fake.After(30*ms, grant))
+			eng := fake.NewEngine(t, nil, node)
+
+			var late, blamed atomic.Int64
+			var wg sync.WaitGroup
+			ctx := fake.Timeout(t, 605*ms)
+			for i := range callers {
+				wg.Go(func() {
+					_, err := lockOf(eng, strconv.Itoa(i))(ctx)
+					if err != nil {
+						late.Add(1)
+					}
+					if errors.As(err, new(*core.NodeError)) {
+						blamed.Add(1)
+					}
+				})
+			}
+			wg.Wait()
+			want.Equal(t, "some calls time out", late.Load() > 0, true)
+			want.Equal(t, "calls that blame the node", blamed.Load(), 0)
 		})
 	}
 }

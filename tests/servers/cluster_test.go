@@ -2,6 +2,7 @@ package servers_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"regexp"
 	"slices"
@@ -247,6 +248,17 @@ func TestHungShardDoesNotAffectOthers(t *testing.T) {
 	}
 	wg.Wait()
 	awaitExtension(t, healthy...)
+
+	// The node as a whole is still answering, since those leases are extended four times a second.
+	for name, p := range providers {
+		wg.Go(func() {
+			_, err := redlatch.Within(p.Mutex(hungTag+name), deadline).Lock(t.Context())
+			if !errors.Is(err, context.DeadlineExceeded) || !isTemporary(err) {
+				t.Errorf("%s: got error %v for the hung shard, want DeadlineExceeded and a NodeError", name, err)
+			}
+		})
+	}
+	wg.Wait()
 
 	redistest.Do(t, cluster.primaries[0].Resume)
 	for name, p := range providers {

@@ -437,6 +437,11 @@ type redisCluster struct {
 	refreshes atomic.Int64
 }
 
+var clusterAdapters = map[string]func(*redisCluster) core.Scripter{
+	"full adapter":  func(c *redisCluster) core.Scripter { return c },
+	"basic adapter": func(c *redisCluster) core.Scripter { return struct{ core.Scripter }{c} },
+}
+
 func (c *redisCluster) shardOf(key string) *conn { return c.shards[int(keys.Slot(key))%len(c.shards)] }
 
 // namesOn returns count lock names that belong to the given shard.

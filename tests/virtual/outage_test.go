@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/redlatch/redlatch"
+	"github.com/redlatch/redlatch/admin"
 	"github.com/redlatch/redlatch/core"
 	"github.com/redlatch/redlatch/internal/tuning"
 	"github.com/redlatch/redlatch/observe"
@@ -235,6 +236,138 @@ func TestHungShardOfABusyLockIsNotContention(t *testing.T) {
 		w.wantFree(p.Mutex(cluster.namesOn(1, 1)[0]))
 		w.wantError(call.result(time.Second), context.DeadlineExceeded, errNode, redlatch.ErrNoReply)
 	})
+}
+
+// A shardedProcess uses a Cluster of two shards, and keeps the second one busy, so that the node as a whole goes on
+// answering while the first one is slow or hung.
+type shardedProcess struct {
+	*process
+	name, otherName string // of locks on the first shard and on the second
+}
+
+// runSharded runs test with a shardedProcess, through an adapter that can tell the shards apart and one that cannot.
+func runSharded(t *testing.T, name string, test func(w *world, p shardedProcess)) {
+	t.Helper()
+	for adapterName, adapt := range clusterAdapters {
+		runNamed(t, name+"/"+adapterName, 2, func(w *world) {
+			cluster := &redisCluster{}
+			p := w.newProcessOn(func(conns []*conn) []core.Scripter {
+				cluster.shards = conns
+				return []core.Scripter{adapt(cluster)}
+			}, redlatch.Options{})
+
+			onSecond := cluster.namesOn(1, 2)
+			stop := w.tryRepeatedly(p.Mutex(onSecond[0]))
+			time.Sleep(fewRoundTrips)
+			test(w, shardedProcess{p, cluster.namesOn(0, 1)[0], onSecond[1]})
+			wantEqual(w, "the second shard has granted locks", stop() > 0, true)
+		})
+	}
+}
+
+// A call needs a reply from the nodes.
+type call func(context.Context) error
+
+func locking(lock func(context.Context) (*redlatch.Lease, error)) call {
+	return func(ctx context.Context) error { return errorOf(lock(ctx)) }
+}
+
+func lockingAll(lockers ...redlatch.Locker) call {
+	return func(ctx context.Context) error { return errorOf(redlatch.LockAll(ctx, lockers...)) }
+}
+
+// callsToAShard prepare each kind of call, for a lock on the first shard.
+var callsToAShard = map[string]func(shardedProcess) call{
+	"Lock":    func(p shardedProcess) call { return locking(p.Mutex(p.name).Lock) },
+	"TryLock": func(p shardedProcess) call { return locking(p.Mutex(p.name).TryLock) },
+	"writer":  func(p shardedProcess) call { return locking(p.RWMutex(p.name).Lock) },
+	"reader":  func(p shardedProcess) call { return locking(p.RWMutex(p.name).RLock) },
+	"permits": func(p shardedProcess) call { return locking(p.Semaphore(p.name, 3).LockerN(2).Lock) },
+	"permits without waiting": func(p shardedProcess) call {
+		return locking(p.Semaphore(p.name, 3).LockerN(2).TryLock)
+	},
+	"WaitForReady": func(p shardedProcess) call { return locking(redlatch.WaitForReady(p.Mutex(p.name)).Lock) },
+	"LockAll, first member": func(p shardedProcess) call {
+		return lockingAll(p.Mutex("a{"+p.name+"}"), p.Mutex(p.otherName))
+	},
+	"LockAll, last member": func(p shardedProcess) call {
+		return lockingAll(p.Mutex(p.otherName), p.Mutex("z{"+p.name+"}"))
+	},
+	"Confirm": func(p shardedProcess) call { return p.w.lock(p.Mutex(p.name)).Confirm },
+	"Extend": func(p shardedProcess) call {
+		lease := p.w.lock(p.w.withTTL(p.Mutex(p.name), expiry))
+		return func(ctx context.Context) error { return lease.Extend(ctx, expiry) }
+	},
+	"HoldAtLeast": func(p shardedProcess) call {
+		lease := p.w.lock(p.Mutex(p.name))
+		return func(ctx context.Context) error { return lease.HoldAtLeast(ctx, 2*expiry) }
+	},
+	"Inspect": func(p shardedProcess) call {
+		return func(ctx context.Context) error { return errorOf(admin.Inspect(ctx, p.Mutex(p.name))) }
+	},
+	"owned Acquire": func(p shardedProcess) call {
+		return func(ctx context.Context) error {
+			return errorOf(p.OwnedLock(p.name).Acquire(ctx, "alice", expiry, nil))
+		}
+	},
+	"owned TryAcquire": func(p shardedProcess) call {
+		return func(ctx context.Context) error {
+			return errorOf(p.OwnedLock(p.name).TryAcquire(ctx, "alice", expiry, nil))
+		}
+	},
+	"owned Renew": func(p shardedProcess) call {
+		return func(ctx context.Context) error { return errorOf(p.OwnedLock(p.name).Renew(ctx, "alice", expiry)) }
+	},
+	"owned Release": func(p shardedProcess) call {
+		return func(ctx context.Context) error { return p.OwnedLock(p.name).Release(ctx, "alice") }
+	},
+}
+
+func TestCallThatWaitsForAHungShardBlamesTheNode(t *testing.T) {
+	for name, prepare := range callsToAShard {
+		runSharded(t, name, func(w *world, p shardedProcess) {
+			call := prepare(p)
+			w.nodes[0].Pause()
+			w.wantError(call(w.withTimeout(300*ms)), context.DeadlineExceeded, errNode, redlatch.ErrNoReply)
+		})
+	}
+}
+
+func TestBrieflyDelayedCallBlamesNoNode(t *testing.T) {
+	for name, prepare := range callsToAShard {
+		runSharded(t, name, func(w *world, p shardedProcess) {
+			call := prepare(p)
+			p.conns[0].inject(anyScript, once, delayRequest(190*ms))
+			w.wantError(call(w.withTimeout(180*ms)), context.DeadlineExceeded)
+		})
+	}
+}
+
+func TestPauseOfTheProcessMakesNoCallOverdue(t *testing.T) {
+	run(t, 1, func(w *world) {
+		p := w.newProcess()
+		w.wantFree(p.mutex())
+		p.inject("acquire", always, pauseProcess(p, time.Second, time.Second))
+		time.AfterFunc(ms, func() { w.wantNoError(errorOf(admin.Inspect(w.ctx, p.mutex()))) }) // the node is answering
+		w.wantError(errorOf(p.mutex().TryLock(w.withTimeout(500*ms))), context.DeadlineExceeded)
+	})
+}
+
+func TestLostLeaseBlamesAShardOnlyIfItsExtensionIsOverdue(t *testing.T) {
+	for name, tt := range map[string]struct {
+		cadence time.Duration
+		cause   []error
+	}{
+		"overdue":                       {0, []error{redlatch.ErrLost, errNode, redlatch.ErrNoReply}},
+		"sent just before the deadline": {900 * ms, []error{redlatch.ErrLost}}, // as after a pause of the process
+	} {
+		runSharded(t, name, func(w *world, p shardedProcess) {
+			lease := w.lock(p.Mutex(p.name).With(redlatch.LockOptions{Expiry: time.Second, ExtensionCadence: tt.cadence}))
+			w.nodes[0].Pause()
+			w.awaitEnd(lease)
+			w.wantEnded(lease, tt.cause...)
+		})
+	}
 }
 
 // Each caller has another TTL, so no attempt lasts long before it is replaced.

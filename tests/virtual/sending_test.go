@@ -271,10 +271,7 @@ func TestFailedMinorityDelaysNothing(t *testing.T) {
 }
 
 func TestHungShardDoesNotAffectTheOthers(t *testing.T) {
-	for name, adapt := range map[string]func(*redisCluster) core.Scripter{
-		"full adapter":  func(c *redisCluster) core.Scripter { return c },
-		"basic adapter": func(c *redisCluster) core.Scripter { return struct{ core.Scripter }{c} },
-	} {
+	for name, adapt := range clusterAdapters {
 		runNamed(t, name, 3, func(w *world) {
 			cluster := &redisCluster{}
 			p := w.newProcessOn(func(conns []*conn) []core.Scripter {

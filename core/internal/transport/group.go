@@ -18,7 +18,9 @@ type Group struct {
 	wallClock wallClock       // nil for the machine's own
 	nodes     []*Node
 	marks     marks
-	lastPause atomic.Pointer[pause]
+
+	lastPause   atomic.Pointer[pause]
+	lastBacklog atomic.Pointer[time.Time] // see recordBacklog
 }
 
 // NewGroup returns a group with a node for each scripter, of which there must be at least one. It does not contact
