@@ -76,6 +76,52 @@ func TestLockAllThatTimesOutHoldsNothing(t *testing.T) {
 	})
 }
 
+func TestLockAllReportsAHungNode(t *testing.T) {
+	for _, deadline := range []time.Duration{50 * ms, timeout, timeout + 50*ms} {
+		runNamed(t, deadline.String(), 1, func(w *world) {
+			p := w.newProcess()
+			w.nodes[0].Pause()
+			_, err := redlatch.LockAll(w.withTimeout(deadline), p.mutexes("a", "b", "c")...)
+			wantEqual(w, "the node is blamed", isNodeError(err), true)
+		})
+	}
+}
+
+// LockAll waits for "a" until just after 1 s, and then tries "b" and "c" at once.
+func TestLockAllBlamesANodeForALaterPassOnlyIfItHadTime(t *testing.T) {
+	for deadline, want := range map[time.Duration][]error{
+		1050 * ms: {context.DeadlineExceeded},
+		1500 * ms: {context.DeadlineExceeded, errNode, redlatch.ErrNoReply},
+	} {
+		runNamed(t, deadline.String(), 1, func(w *world) {
+			p, a := w.newProcess(), w.lock(w.newProcess().Mutex("a"))
+			time.AfterFunc(time.Second, func() {
+				p.inject("acquire", always, func(b batch) ([]any, error) {
+					if b.calls[0].original.Keys[0] == "a" {
+						return b.send()
+					}
+					return dropRequest(b)
+				})
+				w.release(a)
+			})
+
+			_, err := redlatch.LockAll(w.withTimeout(deadline), p.mutexes("a", "b", "c")...)
+			w.wantError(err, want...)
+		})
+	}
+}
+
+func TestLockAllReportsContentionAfterABriefOutage(t *testing.T) {
+	run(t, 1, func(w *world) {
+		p := w.newProcess()
+		w.lock(w.newProcess().Mutex("a"))
+		time.AfterFunc(ms/2, p.inject("acquire", always, failWith(errRefused)))
+
+		_, err := redlatch.LockAll(w.withTimeout(time.Second), p.mutexes("a", "b")...)
+		w.wantError(err, context.DeadlineExceeded, redlatch.ErrNotAcquired)
+	})
+}
+
 func TestLockAllEndsWithAnyMember(t *testing.T) {
 	run(t, 1, func(w *world) {
 		p := w.newProcess()
