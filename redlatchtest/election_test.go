@@ -209,6 +209,65 @@ func TestElectionIgnoresErrorOfDeposedLeader(t *testing.T) {
 	}
 }
 
+// waysToRelease run work in a term, and differ in who releases the lease.
+var waysToRelease = map[string]func(ctx context.Context, lease *redlatch.Lease, work func(context.Context) error) error{
+	"Run releases": func(ctx context.Context, _ *redlatch.Lease, work func(context.Context) error) error {
+		return work(ctx)
+	},
+	"lead releases": func(ctx context.Context, lease *redlatch.Lease, work func(context.Context) error) error {
+		defer lease.Release(ctx)
+		return work(ctx)
+	},
+	"lead calls Lease.Run": func(ctx context.Context, lease *redlatch.Lease, work func(context.Context) error) error {
+		return lease.Run(ctx, work)
+	},
+}
+
+// The first term's release finds that the node has lost the lock. The second term fails with an error that looks like
+// the end of its context, which the release has indeed ended.
+func TestElectionTellsAFailureFromALossWhoeverReleases(t *testing.T) {
+	errWorkerCanceled := fmt.Errorf("a worker has stopped: %w", context.Canceled)
+	for name, runAndRelease := range waysToRelease {
+		synctest.Test(t, func(t *testing.T) {
+			node, terms := &redlatchtest.Node{}, 0
+			ctx, cancel := context.WithCancel(t.Context())
+			defer cancel()
+
+			work := func(context.Context) error {
+				switch terms++; terms {
+				case 1:
+					node.Restart()
+					return errLeaderFailed
+				case 2:
+					return errWorkerCanceled
+				default:
+					cancel()
+					return nil
+				}
+			}
+			err := election.Run(ctx, leaderLock(t, "", node), func(ctx context.Context, lease *redlatch.Lease) error {
+				return runAndRelease(ctx, lease, work)
+			})
+			if err != errWorkerCanceled {
+				t.Errorf("%s: Run = %v after %d terms, want the error of the second", name, err, terms)
+			}
+		})
+	}
+}
+
+func TestElectionIgnoresLeaderErrorThatWrapsTheCallersContext(t *testing.T) {
+	for _, errorOf := range []func(context.Context) error{context.Context.Err, context.Cause} {
+		ctx, cancel := context.WithCancelCause(t.Context())
+		err := election.Run(ctx, leaderLock(t, "", &redlatchtest.Node{}), func(term context.Context, _ *redlatch.Lease) error {
+			cancel(errors.New("terminated"))
+			return fmt.Errorf("the leader has stopped: %w", errorOf(term))
+		})
+		if err != nil {
+			t.Errorf("Run = %v, want nil", err)
+		}
+	}
+}
+
 func TestElectionReturnsLeaderFailureDuringShutdown(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	err := election.Run(ctx, redlatchtest.New(t, nil).Mutex("leader"), func(context.Context, *redlatch.Lease) error {
@@ -247,7 +306,7 @@ func TestElectionEndsWhenProviderCloses(t *testing.T) {
 		locks := redlatchtest.New(t, nil)
 		lead := func(ctx context.Context, _ *redlatch.Lease) error {
 			<-ctx.Done()
-			return nil
+			return http.ErrServerClosed
 		}
 		leader := campaign(t.Context(), locks.Mutex("leader"), lead)
 		standby := campaign(t.Context(), locks.Mutex("leader"), lead)
