@@ -193,6 +193,9 @@ func (s *Scripter) translate(ctx context.Context, err error) error {
 	case redis.HasErrorPrefix(err, "MOVED ") && s.cluster != nil:
 		s.Refresh()
 		return fmt.Errorf("TRYAGAIN the client's slot map is out of date: %w", err)
+	case redis.HasErrorPrefix(err, "CLUSTERDOWN "): // a server that has left the cluster sends this in place of MOVED
+		s.Refresh()
+		return err
 	case strings.Contains(err.Error(), poolExhaustedMessage):
 		return fmt.Errorf("%w: %w", core.ErrPoolExhausted, err)
 	case errors.Is(err, redis.ErrClosed) && s.isClosed(ctx):

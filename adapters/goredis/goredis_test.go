@@ -200,21 +200,22 @@ func TestRouteNeverLoadsTheSlotMap(t *testing.T) {
 	}
 }
 
-func TestRedirectBeforeWaitIsTemporaryAndReloadsTheSlotMap(t *testing.T) {
-	client, loads := newCountingClient(t)
-	const source = "return redis.error_reply('MOVED 1 127.0.0.1:1')"
-	moved := core.Call{Command: "EVAL", Script: source, Keys: []string{"k"}}
-	replies, _, err := goredis.New(client).PipelineAndWait(ctx, []core.Call{moved}, 0, time.Second)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err, _ := replies[0].(error); err == nil || !(&core.NodeError{Err: err}).Temporary() {
-		t.Errorf("the reply is %v, want a temporary error", replies[0])
-	}
+func TestReplyFromTheWrongServerIsTemporaryAndReloadsTheSlotMap(t *testing.T) {
+	for _, reply := range []string{"MOVED 1 127.0.0.1:1", "CLUSTERDOWN Hash slot not served"} {
+		client, loads := newCountingClient(t)
+		call := core.Call{Command: "EVAL", Script: "return redis.error_reply('" + reply + "')", Keys: []string{"k"}}
+		replies, _, err := goredis.New(client).PipelineAndWait(ctx, []core.Call{call}, 0, time.Second)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if err, _ := replies[0].(error); err == nil || !(&core.NodeError{Err: err}).Temporary() {
+			t.Errorf("the reply is %v, want a temporary error", replies[0])
+		}
 
-	for deadline := time.Now().Add(10 * time.Second); loads.Load() < 2; time.Sleep(time.Millisecond) {
-		if time.Now().After(deadline) {
-			t.Fatal("the slot map was not loaded again")
+		for deadline := time.Now().Add(10 * time.Second); loads.Load() < 2; time.Sleep(time.Millisecond) {
+			if time.Now().After(deadline) {
+				t.Fatalf("the slot map was not loaded again after %s", reply)
+			}
 		}
 	}
 }
