@@ -139,6 +139,10 @@ func runEvery(ctx context.Context, mutex *redlatch.Mutex, period time.Duration, 
 		case <-time.After(time.Until(tick)):
 		}
 
+		if late := time.Since(tick); late > period/4 { // this process was paused, and another may have run the job
+			slog.Warn("scheduled job skipped", "lock", mutex.Name(), "late", late)
+			continue
+		}
 		if err := runOncePerTick(ctx, mutex, period, job); err != nil {
 			slog.Error("scheduled job failed", "lock", mutex.Name(), "error", err)
 		}

@@ -2,14 +2,17 @@ package guide
 
 import (
 	"context"
+	"log"
 	"math/rand/v2"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/redlatch/redlatch"
 	"github.com/redlatch/redlatch/redlatchtest"
 )
 
@@ -35,6 +38,46 @@ func TestScheduledJobRunsOncePerPeriodAfterStaggeredStarts(t *testing.T) {
 			t.Errorf("the job ran %d times in %d periods", got, periods)
 		}
 	})
+}
+
+// A pausingContext pauses a replica the first time that it waits for a tick. Timers are never late in virtual time.
+type pausingContext struct {
+	context.Context
+	pause func()
+}
+
+func (c pausingContext) Done() <-chan struct{} {
+	c.pause()
+	return c.Context.Done()
+}
+
+func TestScheduledJobSkipsAnOversleptTick(t *testing.T) {
+	var logged strings.Builder
+	defer log.SetOutput(log.Writer())
+	log.SetOutput(&logged) // the default slog logger writes there
+
+	withTwoProcesses(t, func(t *testing.T, a, b *redlatch.Provider, _ *redlatchtest.Node) {
+		const period, periods = time.Minute, 5
+		ctx, cancel := context.WithTimeout(t.Context(), periods*period+period/2)
+		defer cancel()
+
+		var runs atomic.Int32
+		job := func(context.Context) error { runs.Add(1); return nil }
+
+		// It wakes up after the other replica's third run, when that hold has ended.
+		paused := pausingContext{ctx, sync.OnceFunc(func() { time.Sleep(3*period + period*2/3) })}
+		var replicas sync.WaitGroup
+		replicas.Go(func() { runEvery(ctx, a.Mutex("digest"), period, job) })
+		replicas.Go(func() { runEvery(paused, b.Mutex("digest"), period, job) })
+		replicas.Wait()
+
+		if got := runs.Load(); got != periods {
+			t.Errorf("the job ran %d times in %d periods", got, periods)
+		}
+	})
+	if strings.Count(logged.String(), "scheduled job skipped") != 1 {
+		t.Errorf("the log has %q, want one skipped tick", logged.String())
+	}
 }
 
 // A tick records what the replicas did at one tick of the schedule.
