@@ -102,7 +102,22 @@ func (e *env) must(err error, step string) {
 func (e *env) wantError(err, want error, step string) {
 	e.Helper()
 	if !errors.Is(err, want) {
-		e.Fatalf("%s: got %v, want an error that wraps %q", step, err, want)
+		e.Fatalf("%s: got %v, want %s", step, err, expectation(want))
+	}
+}
+
+// expectation says what a step should have returned. It names the errors that an adapter has to wrap, because a client's
+// own error may have the same text.
+func expectation(want error) string {
+	switch want {
+	case nil:
+		return "no error"
+	case core.ErrClosed:
+		return "the adapter to wrap core.ErrClosed"
+	case core.ErrNoScript:
+		return "the adapter to wrap core.ErrNoScript"
+	default:
+		return fmt.Sprintf("an error that wraps %q", want)
 	}
 }
 
@@ -124,7 +139,7 @@ func (e *env) eventually(want error, step string, try func() error) {
 		time.Sleep(pollInterval)
 		next := try()
 		if e.ctx.Err() != nil {
-			e.Fatalf("%s: kept getting %v, want %v", step, err, want)
+			e.Fatalf("%s: kept getting %v, want %s", step, err, expectation(want))
 		}
 		err = next
 	}
