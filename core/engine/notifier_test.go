@@ -156,6 +156,14 @@ func TestUnsubscribedWaiterSlowsDownUnlessItAdvances(t *testing.T) {
 func TestEarlyPollsShareOneBudget(t *testing.T) {
 	const waiters = 300
 	usualAfter15ms := &core.Options{MaxBusyWait: 20 * ms}
+	var polls atomic.Int64
+	grantOnce := func(c fake.Call) any {
+		if polls.Add(1) == 120 { // by then the budget is used up
+			return grant(c)
+		}
+		return queuedAt(1)(c)
+	}
+
 	for name, tt := range map[string]struct {
 		opts             *core.Options
 		subscribe, reply fake.Handler
@@ -164,14 +172,21 @@ func TestEarlyPollsShareOneBudget(t *testing.T) {
 	}{
 		"100 at once, then one a millisecond": {nil, fake.NoAuth, queuedAt(1), 50 * ms, 140},
 		"polls that get the lock are free":    {nil, fake.NoAuth, grant, 50 * ms, waiters},
+		"a grant refunds only its own poll":   {nil, fake.NoAuth, grantOnce, 50 * ms, 141},
 		"the others poll as usual":            {usualAfter15ms, fake.NoAuth, queuedAt(1), 15 * ms, waiters},
 		"subscribed waiters are not limited":  {usualAfter15ms, fake.OK, queuedAt(1), 15 * ms, waiters},
 	} {
 		fake.Subtest(t, name, func(t *testing.T) {
 			node := fake.NewNode()
 			node.On("subscribe", tt.subscribe)
-			node.On("acquire", queuedAt(1))
 			eng := fake.NewEngine(t, tt.opts, node)
+
+			// The budget must not gather credit after this poll.
+			node.On("acquire", queuedAt(1), grant)
+			want.NoError(t, fake.Lock(t, redlock.NewMutex(eng, "earlier")).Release(t.Context()))
+			fake.Sleep(time.Second)
+
+			node.On("acquire", queuedAt(1))
 			for i := range waiters {
 				fake.Go(t.Context(), redlock.NewMutex(eng, strconv.Itoa(i)).Lock)
 			}
@@ -181,7 +196,7 @@ func TestEarlyPollsShareOneBudget(t *testing.T) {
 
 			node.On("acquire", grant, tt.reply)
 			fake.Lock(t, redlock.NewMutex(eng, "free")) // without a poll, so it must not add to the budget
-			fake.Sleep(tt.until - fake.Now())
+			fake.Sleep(tt.until - 15*ms)
 			want.Equal(t, "polls", node.Count("acquire")-before-1, tt.polls)
 		})
 	}

@@ -377,13 +377,20 @@ func TestRevokedLeaseWithAFixedTTLCannotBeExtended(t *testing.T) {
 	})
 }
 
-func TestRevokedReaderStillSharesWithReaders(t *testing.T) {
-	run(t, 1, func(w *world) {
+func TestOnlyARevokedReaderStillSharesWithReaders(t *testing.T) {
+	runNamed(t, "reader", 1, func(w *world) {
 		p := w.newProcess()
 		w.lock(p.reader())
 		w.revoke(p.reader())
 		w.wantFree(p.reader())
 		w.wantBusy(p.writer())
+	})
+
+	runNamed(t, "writer", 1, func(w *world) {
+		p := w.newProcess()
+		w.lock(p.writer())
+		w.revoke(p.writer())
+		w.wantBusy(p.reader())
 	})
 }
 

@@ -118,6 +118,19 @@ func TestCallIsDroppedAfterMaxNodeLag(t *testing.T) {
 		want.NoError(t, beforeDeadline.wait().Err)
 		want.Equal(t, "calls", server.Count("work"), tuning.MaxBatchesInFlight+2)
 	})
+
+	// Overdue single calls give up their slots, so it takes a steady overload to build a queue.
+	fake.Subtest(t, "without pipelining", func(t *testing.T) {
+		server := fake.NewNode()
+		server.On("work", fake.After(900*ms, fake.OK))
+		const rounds = int(tuning.MaxNodeLag/(900*ms)) + 1 // that are sent in time
+		const sentInTime = rounds * tuning.MaxSingleCallsInFlight
+		calls := sendMany(t, newNode(t, nil, server.Basic()), "key", sentInTime+1)
+
+		want.NoError(t, calls[sentInTime-1].wait().Err)
+		want.ErrorContains(t, calls[sentInTime].wait().Err, "never sent")
+		want.Equal(t, "calls", server.Count("work"), sentInTime)
+	})
 }
 
 func TestLanesDoNotDelayEachOther(t *testing.T) {
