@@ -102,13 +102,13 @@ func (e *env) must(err error, step string) {
 func (e *env) wantError(err, want error, step string) {
 	e.Helper()
 	if !errors.Is(err, want) {
-		e.Fatalf("%s: got %v, want %s", step, err, expectation(want))
+		e.Fatalf("%s: got %v, want %s", step, err, describeWanted(want))
 	}
 }
 
-// expectation says what a step should have returned. It names the errors that an adapter has to wrap, because a client's
-// own error may have the same text.
-func expectation(want error) string {
+// describeWanted describes what a step should have returned. It names the errors that an adapter has to wrap, because a
+// client's own error may have the same text.
+func describeWanted(want error) string {
 	switch want {
 	case nil:
 		return "no error"
@@ -139,7 +139,7 @@ func (e *env) eventually(want error, step string, try func() error) {
 		time.Sleep(pollInterval)
 		next := try()
 		if e.ctx.Err() != nil {
-			e.Fatalf("%s: kept getting %v, want %s", step, err, expectation(want))
+			e.Fatalf("%s: kept getting %v, want %s", step, err, describeWanted(want))
 		}
 		err = next
 	}

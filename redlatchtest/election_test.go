@@ -209,7 +209,7 @@ func TestElectionIgnoresErrorOfDeposedLeader(t *testing.T) {
 	}
 }
 
-// waysToRelease run work in a term, and differ in who releases the lease.
+// Each of waysToRelease runs work in a term. They differ in who releases the lease.
 var waysToRelease = map[string]func(ctx context.Context, lease *redlatch.Lease, work func(context.Context) error) error{
 	"Run releases": func(ctx context.Context, _ *redlatch.Lease, work func(context.Context) error) error {
 		return work(ctx)
@@ -225,7 +225,7 @@ var waysToRelease = map[string]func(ctx context.Context, lease *redlatch.Lease, 
 
 // The first term's release finds that the node has lost the lock. The second term fails with an error that looks like
 // the end of its context, which the release has indeed ended.
-func TestElectionTellsAFailureFromALossWhoeverReleases(t *testing.T) {
+func TestElectionDistinguishesFailureFromLoss(t *testing.T) {
 	errWorkerCanceled := fmt.Errorf("a worker has stopped: %w", context.Canceled)
 	for name, runAndRelease := range waysToRelease {
 		synctest.Test(t, func(t *testing.T) {
@@ -258,7 +258,8 @@ func TestElectionTellsAFailureFromALossWhoeverReleases(t *testing.T) {
 func TestElectionIgnoresLeaderErrorThatWrapsTheCallersContext(t *testing.T) {
 	for _, errorOf := range []func(context.Context) error{context.Context.Err, context.Cause} {
 		ctx, cancel := context.WithCancelCause(t.Context())
-		err := election.Run(ctx, leaderLock(t, "", &redlatchtest.Node{}), func(term context.Context, _ *redlatch.Lease) error {
+		lock := redlatchtest.New(t, nil).Mutex("leader")
+		err := election.Run(ctx, lock, func(term context.Context, _ *redlatch.Lease) error {
 			cancel(errors.New("terminated"))
 			return fmt.Errorf("the leader has stopped: %w", errorOf(term))
 		})

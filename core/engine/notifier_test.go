@@ -181,7 +181,7 @@ func TestEarlyPollsShareOneBudget(t *testing.T) {
 			node.On("subscribe", tt.subscribe)
 			eng := fake.NewEngine(t, tt.opts, node)
 
-			// The budget must not gather credit after this poll.
+			// The idle second after this poll must not increase the budget.
 			node.On("acquire", queuedAt(1), grant)
 			want.NoError(t, fake.Lock(t, redlock.NewMutex(eng, "earlier")).Release(t.Context()))
 			fake.Sleep(time.Second)

@@ -64,7 +64,7 @@ func TestScheduledJobSkipsAnOversleptTick(t *testing.T) {
 		var runs atomic.Int32
 		job := func(context.Context) error { runs.Add(1); return nil }
 
-		// It wakes up after the other replica's third run, when that hold has ended.
+		// The paused replica wakes after the other's third run, once the minimum hold time has passed.
 		paused := pausingContext{ctx, sync.OnceFunc(func() { time.Sleep(3*period + period*2/3) })}
 		var replicas sync.WaitGroup
 		replicas.Go(func() { runEvery(ctx, a.Mutex("digest"), period, job) })

@@ -238,8 +238,8 @@ func TestHungShardOfABusyLockIsNotContention(t *testing.T) {
 	})
 }
 
-// A shardedProcess uses a Cluster of two shards, and keeps the second one busy, so that the node as a whole goes on
-// answering while the first one is slow or hung.
+// A shardedProcess uses a Cluster of two shards, and sends steady traffic to the second one, so that the node as a
+// whole goes on answering while the first one is slow or hung.
 type shardedProcess struct {
 	*process
 	name, otherName string // of locks on the first shard and on the second
@@ -265,33 +265,33 @@ func runSharded(t *testing.T, name string, test func(w *world, p shardedProcess)
 	}
 }
 
-// A call needs a reply from the nodes.
+// A call is an operation that waits for the nodes.
 type call func(context.Context) error
 
-func locking(lock func(context.Context) (*redlatch.Lease, error)) call {
+func callLock(lock func(context.Context) (*redlatch.Lease, error)) call {
 	return func(ctx context.Context) error { return errorOf(lock(ctx)) }
 }
 
-func lockingAll(lockers ...redlatch.Locker) call {
+func callLockAll(lockers ...redlatch.Locker) call {
 	return func(ctx context.Context) error { return errorOf(redlatch.LockAll(ctx, lockers...)) }
 }
 
-// callsToAShard prepare each kind of call, for a lock on the first shard.
+// callsToAShard has a function that prepares each kind of call, for a lock on the first shard.
 var callsToAShard = map[string]func(shardedProcess) call{
-	"Lock":    func(p shardedProcess) call { return locking(p.Mutex(p.name).Lock) },
-	"TryLock": func(p shardedProcess) call { return locking(p.Mutex(p.name).TryLock) },
-	"writer":  func(p shardedProcess) call { return locking(p.RWMutex(p.name).Lock) },
-	"reader":  func(p shardedProcess) call { return locking(p.RWMutex(p.name).RLock) },
-	"permits": func(p shardedProcess) call { return locking(p.Semaphore(p.name, 3).LockerN(2).Lock) },
+	"Lock":    func(p shardedProcess) call { return callLock(p.Mutex(p.name).Lock) },
+	"TryLock": func(p shardedProcess) call { return callLock(p.Mutex(p.name).TryLock) },
+	"writer":  func(p shardedProcess) call { return callLock(p.RWMutex(p.name).Lock) },
+	"reader":  func(p shardedProcess) call { return callLock(p.RWMutex(p.name).RLock) },
+	"permits": func(p shardedProcess) call { return callLock(p.Semaphore(p.name, 3).LockerN(2).Lock) },
 	"permits without waiting": func(p shardedProcess) call {
-		return locking(p.Semaphore(p.name, 3).LockerN(2).TryLock)
+		return callLock(p.Semaphore(p.name, 3).LockerN(2).TryLock)
 	},
-	"WaitForReady": func(p shardedProcess) call { return locking(redlatch.WaitForReady(p.Mutex(p.name)).Lock) },
+	"WaitForReady": func(p shardedProcess) call { return callLock(redlatch.WaitForReady(p.Mutex(p.name)).Lock) },
 	"LockAll, first member": func(p shardedProcess) call {
-		return lockingAll(p.Mutex("a{"+p.name+"}"), p.Mutex(p.otherName))
+		return callLockAll(p.Mutex("a{"+p.name+"}"), p.Mutex(p.otherName))
 	},
 	"LockAll, last member": func(p shardedProcess) call {
-		return lockingAll(p.Mutex(p.otherName), p.Mutex("z{"+p.name+"}"))
+		return callLockAll(p.Mutex(p.otherName), p.Mutex("z{"+p.name+"}"))
 	},
 	"Confirm": func(p shardedProcess) call { return p.w.lock(p.Mutex(p.name)).Confirm },
 	"Extend": func(p shardedProcess) call {

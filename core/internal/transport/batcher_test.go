@@ -123,8 +123,8 @@ func TestCallIsDroppedAfterMaxNodeLag(t *testing.T) {
 	fake.Subtest(t, "without pipelining", func(t *testing.T) {
 		server := fake.NewNode()
 		server.On("work", fake.After(900*ms, fake.OK))
-		const rounds = int(tuning.MaxNodeLag/(900*ms)) + 1 // that are sent in time
-		const sentInTime = rounds * tuning.MaxSingleCallsInFlight
+		const roundsSentInTime = int(tuning.MaxNodeLag/(900*ms)) + 1
+		const sentInTime = roundsSentInTime * tuning.MaxSingleCallsInFlight
 		calls := sendMany(t, newNode(t, nil, server.Basic()), "key", sentInTime+1)
 
 		want.NoError(t, calls[sentInTime-1].wait().Err)
