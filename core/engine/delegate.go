@@ -26,7 +26,7 @@ type delegate struct {
 
 	// Engine.mu guards these fields.
 	ticket       queueTicket // of the last attempt that was queued; a replacement inherits it
-	attemptStart time.Time   // when the attempt in flight began, or zero; a replacement inherits it
+	attemptStart time.Time   // when the attempt in flight began, or zero; a replacement may inherit it
 	refreshAt    time.Time   // polls may be postponed until then; see pollPostponement
 	hadSlowGrant bool        // some attempt, however long ago, was granted with less than MinValidity left
 }

@@ -146,6 +146,37 @@ func TestBurstBlamesNoHealthyNode(t *testing.T) {
 	}
 }
 
+// pauseAfterGrant is an algorithm that pauses the process after each grant.
+type pauseAfterGrant struct {
+	engine.Algorithm
+	pause time.Duration
+}
+
+func (a pauseAfterGrant) TryAcquire(ctx context.Context, r *engine.Resource) (engine.Acquired, error) {
+	defer time.Sleep(a.pause)
+	return a.Algorithm.TryAcquire(ctx, r)
+}
+
+func TestLeaseThatRunsOutInAPauseBlamesNoNode(t *testing.T) {
+	for name, pause := range map[string]time.Duration{
+		"no extension is sent": time.Minute,
+		"one is sent too late": defaultValidity - 10*ms,
+	} {
+		fake.Subtest(t, name, func(t *testing.T) {
+			node := fake.NewNode()
+			node.On("extend", fake.After(30*ms, fake.OK))
+			spec := redlock.MutexSpec()
+			spec.Algorithm = pauseAfterGrant{spec.Algorithm, pause}
+			lease, err := fake.NewEngine(t, nil, node).NewResource(&spec, "m").TryLock(t.Context())
+			want.NoError(t, err)
+
+			<-lease.Lost()
+			want.Equal(t, "cause", context.Cause(lease.Context()).Error(),
+				`redlatch: mutex "m": lease lost: no extension was confirmed before the deadline`)
+		})
+	}
+}
+
 func TestDeniedCommandIsNamed(t *testing.T) {
 	fake.Run(t, func(t *testing.T) {
 		node := fake.NewNode()

@@ -97,7 +97,7 @@ func (r *Resource) Run(ctx context.Context, req RunRequest) ([]Result, error) {
 
 	switch {
 	case ctx.Err() != nil && !hasOutcome:
-		return nil, r.Wrap(r.interrupted(ctx, start, r.overdueError(start)))
+		return nil, r.Wrap(r.interrupted(ctx, start, r.overdueError(ctx, start)))
 	case hasMajority:
 		return results, nil
 	default:

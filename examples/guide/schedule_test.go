@@ -64,8 +64,8 @@ func TestScheduledJobSkipsAnOversleptTick(t *testing.T) {
 		var runs atomic.Int32
 		job := func(context.Context) error { runs.Add(1); return nil }
 
-		// The paused replica wakes after the other's third run, once the minimum hold time has passed.
-		paused := pausingContext{ctx, sync.OnceFunc(func() { time.Sleep(3*period + period*2/3) })}
+		// The paused replica wakes after the other's first run, once the minimum hold time has passed.
+		paused := pausingContext{ctx, sync.OnceFunc(func() { time.Sleep(period + period*2/3) })}
 		var replicas sync.WaitGroup
 		replicas.Go(func() { runEvery(ctx, a.Mutex("digest"), period, job) })
 		replicas.Go(func() { runEvery(paused, b.Mutex("digest"), period, job) })

@@ -79,6 +79,10 @@ const (
 	// to respond. It is also how long a crashed waiter delays the queue.
 	SchedulingGrace = 100 * time.Millisecond
 
+	// MaxWakeDelay is how long after its deadline a call may return and still blame a node that is answering others.
+	// A longer delay means that this process was paused. It is more than the Go scheduler's usual few time slices.
+	MaxWakeDelay = 50 * time.Millisecond
+
 	// UnsubscribedPollInterval is the mean time between the retries of a waiter that cannot be
 	// notified, unless it expects its turn sooner. Ten calls a second do not load the server.
 	UnsubscribedPollInterval = 100 * time.Millisecond

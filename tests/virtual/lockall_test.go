@@ -82,9 +82,24 @@ func TestLockAllReportsAHungNode(t *testing.T) {
 			p := w.newProcess()
 			w.nodes[0].Pause()
 			_, err := redlatch.LockAll(w.withTimeout(deadline), p.mutexes("a", "b", "c")...)
-			wantEqual(w, "the node is blamed", isNodeError(err), true)
+			w.wantError(err, context.DeadlineExceeded, errNode, redlatch.ErrNoReply)
 		})
 	}
+
+	for _, deadline := range []time.Duration{time.Second, timeout + 50*ms} {
+		runSharded(t, "a shard for "+deadline.String(), func(w *world, p shardedProcess) {
+			w.nodes[0].Pause()
+			_, err := redlatch.LockAll(w.withTimeout(deadline), p.mutexes(p.otherName, "z{"+p.name+"}")...)
+			w.wantError(err, context.DeadlineExceeded, errNode, redlatch.ErrNoReply)
+		})
+	}
+
+	runSharded(t, "after a member that is held", func(w *world, p shardedProcess) {
+		w.lock(p.Mutex(p.otherName))
+		w.nodes[0].Pause()
+		_, err := redlatch.LockAll(w.withTimeout(time.Second), p.mutexes(p.otherName, "z{"+p.name+"}")...)
+		w.wantError(err, context.DeadlineExceeded, errNode, redlatch.ErrNoReply)
+	})
 }
 
 // LockAll waits for "a" until just after 1 s, and then tries "b" and "c" at once.

@@ -343,13 +343,60 @@ func TestBrieflyDelayedCallBlamesNoNode(t *testing.T) {
 	}
 }
 
+// A lateContext ends a second after its deadline, as it does if the process is paused in between.
+type lateContext struct{ context.Context }
+
+func (c lateContext) Deadline() (time.Time, bool) {
+	end, ok := c.Context.Deadline()
+	return end.Add(-time.Second), ok
+}
+
 func TestPauseOfTheProcessMakesNoCallOverdue(t *testing.T) {
-	run(t, 1, func(w *world) {
+	runNamed(t, "a batch detects it", 1, func(w *world) {
 		p := w.newProcess()
 		w.wantFree(p.mutex())
 		p.inject("acquire", always, pauseProcess(p, time.Second, time.Second))
 		time.AfterFunc(ms, func() { w.wantNoError(errorOf(admin.Inspect(w.ctx, p.mutex()))) }) // the node is answering
 		w.wantError(errorOf(p.mutex().TryLock(w.withTimeout(500*ms))), context.DeadlineExceeded)
+	})
+
+	runSharded(t, "the caller wakes first", func(w *world, p shardedProcess) {
+		p.conns[0].inject("acquire", always, delayReply(2*time.Second))
+		w.wantError(errorOf(p.Mutex(p.name).Lock(lateContext{w.withTimeout(1100 * ms)})), context.DeadlineExceeded)
+	})
+}
+
+// Only the nearest node grants the lock, so TryLock keeps trying again, for longer than one attempt may take.
+func TestSplitVotesBlameNoNode(t *testing.T) {
+	run(t, 3, func(w *world) {
+		p := w.newProcess()
+		for _, c := range p.conns[1:] {
+			c.setRoundTrip(100 * ms)
+		}
+		for range 30 { // until the round-trip time is known
+			w.wantFree(p.mutex())
+		}
+		for _, n := range w.nodes[1:] {
+			n.storeForeignHolder(mutex, time.Minute)
+		}
+		w.wantError(errorOf(p.mutex().TryLock(w.withTimeout(1080*ms))), context.DeadlineExceeded)
+	})
+}
+
+// Each caller has another TTL, and reaches the front of the local queue too late for a reply.
+func TestWaitersThatComeAndGoBlameNoWorkingNode(t *testing.T) {
+	run(t, 1, func(w *world) {
+		p := w.newProcess()
+		p.setRoundTrip(30 * ms)
+		w.wantFree(p.mutex())
+
+		errs := make([]error, 100)
+		concurrently(len(errs), func(i int) {
+			delay := time.Duration(i) * 10 * ms
+			time.Sleep(delay)
+			errs[i] = errorOf(w.withTTL(p.permits(1, 1), time.Minute+delay).Lock(w.withTimeout(25 * ms)))
+		})
+		w.wantError(errs[90], context.DeadlineExceeded)
 	})
 }
 

@@ -133,6 +133,29 @@ func TestCallIsDroppedAfterMaxNodeLag(t *testing.T) {
 	})
 }
 
+func TestTimeToReplyStartsAgainAfterABacklog(t *testing.T) {
+	for queuedFor, wantTime := range map[time.Duration]time.Duration{
+		tuning.SchedulingGrace:      tuning.SchedulingGrace + time.Second,
+		tuning.SchedulingGrace + ms: time.Second,
+	} {
+		fake.Run(t, func(t *testing.T) {
+			server := fake.NewNode()
+			group := newGroup(t, nil, server)
+			node := group.Nodes()[0]
+			occupyAllSlots(t, node, server, fake.After(queuedFor, fake.OK))
+			server.On("work", fake.OK)
+			oldest := send(t, node, "oldest")
+			fake.Sleep(50 * ms)
+			send(t, node, "in the same batch")
+			want.NoError(t, oldest.wait().Err)
+
+			fake.Sleep(time.Second)
+			want.Equal(t, "time for a call of the backlog", group.TimeToReplySince(fake.Start), wantTime)
+			want.Equal(t, "time for a new call", group.TimeToReplySince(time.Now()), 0)
+		})
+	}
+}
+
 func TestLanesDoNotDelayEachOther(t *testing.T) {
 	fake.Run(t, func(t *testing.T) {
 		server := fake.NewNode()
