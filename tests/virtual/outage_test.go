@@ -323,12 +323,24 @@ var callsToAShard = map[string]func(shardedProcess) call{
 	},
 }
 
+// A lateContext ends some time after its deadline, as on a real clock. Timers are never late in virtual time.
+type lateContext struct {
+	context.Context
+	late time.Duration
+}
+
+func (c lateContext) Deadline() (time.Time, bool) {
+	end, ok := c.Context.Deadline()
+	return end.Add(-c.late), ok
+}
+
 func TestCallThatWaitsForAHungShardBlamesTheNode(t *testing.T) {
 	for name, prepare := range callsToAShard {
 		runSharded(t, name, func(w *world, p shardedProcess) {
 			call := prepare(p)
 			w.nodes[0].Pause()
-			w.wantError(call(w.withTimeout(300*ms)), context.DeadlineExceeded, errNode, redlatch.ErrNoReply)
+			err := call(lateContext{w.withTimeout(300 * ms), 10 * ms})
+			w.wantError(err, context.DeadlineExceeded, errNode, redlatch.ErrNoReply)
 		})
 	}
 }
@@ -343,14 +355,6 @@ func TestBrieflyDelayedCallBlamesNoNode(t *testing.T) {
 	}
 }
 
-// A lateContext ends a second after its deadline, as it does if the process is paused in between.
-type lateContext struct{ context.Context }
-
-func (c lateContext) Deadline() (time.Time, bool) {
-	end, ok := c.Context.Deadline()
-	return end.Add(-time.Second), ok
-}
-
 func TestPauseOfTheProcessMakesNoCallOverdue(t *testing.T) {
 	runNamed(t, "a batch detects it", 1, func(w *world) {
 		p := w.newProcess()
@@ -362,7 +366,8 @@ func TestPauseOfTheProcessMakesNoCallOverdue(t *testing.T) {
 
 	runSharded(t, "the caller wakes first", func(w *world, p shardedProcess) {
 		p.conns[0].inject("acquire", always, delayReply(2*time.Second))
-		w.wantError(errorOf(p.Mutex(p.name).Lock(lateContext{w.withTimeout(1100 * ms)})), context.DeadlineExceeded)
+		_, err := p.Mutex(p.name).Lock(lateContext{w.withTimeout(1100 * ms), time.Second})
+		w.wantError(err, context.DeadlineExceeded)
 	})
 }
 
