@@ -1,0 +1,270 @@
+package servers_test
+
+import (
+	"fmt"
+	"net"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+	"github.com/redis/rueidis"
+
+	"github.com/redlatch/redlatch"
+	rueidisadapter "github.com/redlatch/redlatch/adapters/rueidis"
+	"github.com/redlatch/redlatch/conformance/redistest"
+	"github.com/redlatch/redlatch/internal/testkit/proxy"
+	"github.com/redlatch/redlatch/tests/service"
+)
+
+// The tests in this file follow docs/procedures.md, and their comments name its steps. The other procedures are tested
+// in package virtual.
+
+// A lock whose release has been forgotten goes without a holder for longer than this MaxGap.
+var serviceConfig = service.Config{Step: 50 * time.Millisecond, MaxGap: defaultExpiry * 2 / 3}
+
+// failingCalls allows calls to fail temporarily, but no lease to be lost.
+var failingCalls = service.Interruptions{Unavailable: service.All}
+
+// connectInTurn returns a function that creates a provider, each time with the next of the clients.
+func connectInTurn(t *testing.T, clients []client, opts *redlatch.Options, e endpoint) func() *redlatch.Provider {
+	calls := 0
+	return func() *redlatch.Provider {
+		calls++
+		return clients[calls%len(clients)].connect(t, opts, e)
+	}
+}
+
+// startService starts a service with four processes, and waits until each lock has been granted.
+func startService(t *testing.T, connect func() *redlatch.Provider) *service.Service {
+	t.Helper()
+	s := service.Start(t, serviceConfig, connect)
+	s.StartProcesses(connect)
+	s.AwaitProgress()
+	return s
+}
+
+func TestProcedureFailOverWithSentinel(t *testing.T) {
+	t.Parallel()
+	for name, opts := range map[string]*redlatch.Options{"default": nil, "MinReplicas": {MinReplicas: 2}} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			g := startSentinelGroup(t, 2)
+			s := startService(t, connectInTurn(t, exampleClients, opts, g.endpoint()))
+			old, sentinel := g.primary, g.sentinels[0]
+
+			g.setDownAfter(t, 10*time.Minute)                          // 1
+			old.do(t, "CLIENT", "PAUSE", 600000, "WRITE")              // 2
+			eventually(t, "the replicas have caught up", func() bool { // 3
+				caughtUp := fmt.Sprintf(",offset=%s,", old.info("master_repl_offset"))
+				return strings.Contains(old.info("slave0"), caughtUp) && strings.Contains(old.info("slave1"), caughtUp)
+			})
+			eventually(t, "Sentinel starts the failover", func() bool { // 4
+				return sentinel.control.Do(t.Context(), "SENTINEL", "FAILOVER", g.Name()).Err() == nil
+			})
+
+			var promoted []any
+			eventually(t, "Sentinel names a new primary", func() bool { // 5
+				promoted = sentinel.do(t, "SENTINEL", "GET-MASTER-ADDR-BY-NAME", g.Name()).([]any)
+				return promoted[1] != old.port()
+			})
+			old.do(t, "REPLICAOF", promoted[0], promoted[1]) // 6
+			old.do(t, "CLIENT", "UNPAUSE")                   // 7
+			g.setDownAfter(t, waitLimit)                     // 8
+
+			g.awaitPromotion(t)
+			s.Finish(failingCalls)
+		})
+	}
+}
+
+func TestProcedureFailOverOnACluster(t *testing.T) {
+	t.Parallel()
+	c := startReplicatedCluster(t, waitLimit)
+	s := startService(t, connectInTurn(t, clusterClients, nil, c.endpoint()))
+
+	for _, replica := range c.replicas {
+		replica.do(t, "CLUSTER", "FAILOVER")                                                               // 2
+		eventually(t, "the replica is a primary", func() bool { return replica.info("role") == "master" }) // 3
+		c.awaitAgreement(t)
+	}
+	s.Finish(failingCalls)
+}
+
+func TestProcedureMoveAnAddress(t *testing.T) {
+	t.Parallel()
+	old, next := startConfiguredServer(t), startConfiguredServer(t)
+	address, err := proxy.Start(old.Addr())
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(address.Close)
+	s := startService(t, connectInTurn(t, exampleClients, nil, endpointAt(address.Addr())))
+	idle := connectIdleProviders(t, old.server, address.Addr())
+
+	next.follow(t, old.server)                                             // 1
+	old.do(t, "FAILOVER", "TO", "127.0.0.1", next.port(), "TIMEOUT", 5000) // 2
+	eventually(t, "the servers have swapped roles", func() bool {
+		return old.info("master_failover_state") == "no-failover" && old.info("role") == "slave"
+	})
+	address.Redirect(next.Addr())  // 3
+	old.do(t, "CONFIG", "REWRITE") // 4
+	next.do(t, "CONFIG", "REWRITE")
+	old.do(t, "CLIENT", "KILL", "TYPE", "normal") // 5
+	old.do(t, "CLIENT", "KILL", "TYPE", "pubsub")
+
+	// The old server is now put to another use, where no process may get a lock.
+	old.do(t, "REPLICAOF", "NO", "ONE")
+	held := mustLock(t, goRedisClient.connect(t, nil, next.endpoint()).Mutex("new"))
+	for _, p := range idle {
+		for range 20 { // rueidis picks one of its connections at random
+			if tryLockAndRelease(testContext(t), p.Mutex(held.Name())) == nil {
+				t.Fatal("an idle process got a lock that is held on the new primary")
+			}
+		}
+	}
+	s.Finish(failingCalls)
+}
+
+// connectIdleProviders returns providers that have an open connection to s through addr, and send nothing on it. The
+// application of the last one also subscribes through its client, which makes that a connection of the type pubsub.
+func connectIdleProviders(t *testing.T, s *server, addr string) (providers []*redlatch.Provider) {
+	t.Helper()
+	for _, c := range exampleClients {
+		providers = append(providers, c.connect(t, nil, endpointAt(addr)))
+	}
+
+	subscriber, err := rueidis.NewClient(rueidis.ClientOption{InitAddress: []string{addr}, PipelineMultiplex: -1})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(subscriber.Close)
+	go subscriber.Receive(t.Context(), subscriber.B().Subscribe().Channel("news").Build(), func(rueidis.PubSubMessage) {})
+	eventually(t, "the application has subscribed", func() bool {
+		return s.control.PubSubNumSub(t.Context(), "news").Val()["news"] == 1
+	})
+	providers = append(providers, newProvider(t, nil, rueidisadapter.New(subscriber)))
+
+	for _, p := range providers {
+		if err := p.Ping(testContext(t)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	return providers
+}
+
+func TestProcedureTurnOnPersistence(t *testing.T) {
+	t.Parallel()
+	server := startConfiguredServer(t)
+	s := startService(t, connectInTurn(t, exampleClients, nil, server.endpoint()))
+
+	server.do(t, "CONFIG", "SET", "appendfsync", "always") // 1
+	server.do(t, "CONFIG", "SET", "appendonly", "yes")
+	eventually(t, "the append-only file is complete", func() bool { // 2
+		return server.info("aof_rewrite_in_progress") == "0" && server.info("aof_rewrite_scheduled") == "0" &&
+			server.info("aof_last_bgrewrite_status") == "ok"
+	})
+	server.do(t, "CONFIG", "REWRITE") // 3
+
+	server.restart(t)
+	s.Finish(failingCalls)
+}
+
+func TestProcedureRotateAPassword(t *testing.T) {
+	t.Parallel()
+	user := "user redlatch on >old " + strings.Join(slices.Concat(readACLDoc(t).rights, []string{"+ping"}), " ")
+	aclFile := filepath.Join(t.TempDir(), "users.acl")
+	writeLines(t, aclFile, user)
+	primary := startConfiguredServer(t, user, "appendonly yes", "appendfsync always")
+	replica := startConfiguredServer(t, "aclfile "+aclFile)
+	replica.follow(t, primary.server)
+
+	connectWith := func(password string) func() *redlatch.Provider {
+		e := primary.endpoint()
+		e.Username, e.Password = "redlatch", password
+		return connectInTurn(t, []client{goRedisClient, redigoClient}, &redlatch.Options{KeyPrefix: aclKeyPrefix}, e)
+	}
+	changeAndSave := func(rule string) {
+		primary.do(t, "ACL", "SETUSER", "redlatch", rule)
+		primary.do(t, "CONFIG", "REWRITE")
+		replica.do(t, "ACL", "SETUSER", "redlatch", rule)
+		replica.do(t, "ACL", "SAVE")
+	}
+	s := startService(t, connectWith("old"))
+
+	changeAndSave(">new")        // 1 and 2
+	s.Deploy(connectWith("new")) // 3
+	changeAndSave("<old")        // 4
+	s.Finish(service.Interruptions{})
+
+	for _, server := range []*configuredServer{primary, replica} {
+		server.restart(t)
+		for password, isValid := range map[string]bool{"old": false, "new": true} {
+			c := redis.NewClient(&redis.Options{Addr: server.Addr(), Username: "redlatch", Password: password})
+			if err := c.Ping(t.Context()).Err(); (err == nil) != isValid {
+				t.Errorf("after a restart of %s, the %s password gives the error %v", server.Addr(), password, err)
+			}
+			c.Close()
+		}
+	}
+}
+
+// A configuredServer is a redis-server with a configuration file, which those of package redistest lack.
+type configuredServer struct {
+	*server // without a redistest.Server
+	file    string
+	process *exec.Cmd
+}
+
+// startConfiguredServer starts a server without persistence, and adds the given lines to its configuration.
+func startConfiguredServer(t *testing.T, lines ...string) *configuredServer {
+	t.Helper()
+	if _, err := exec.LookPath("redis-server"); err != nil {
+		redistest.Skipf(t, "redis-server is not installed")
+	}
+
+	dir, port := t.TempDir(), freePort(t)
+	control := redis.NewClient(&redis.Options{Addr: net.JoinHostPort("127.0.0.1", port), ReadTimeout: waitLimit})
+	s := &configuredServer{server: &server{control: control}, file: filepath.Join(dir, "redis.conf")}
+	writeLines(t, s.file, append(lines, "bind 127.0.0.1", "port "+port, `save ""`, fmt.Sprintf("dir %q", dir))...)
+
+	t.Cleanup(func() {
+		control.Close()
+		s.kill()
+	})
+	s.start(t)
+	return s
+}
+
+func (s *configuredServer) start(t *testing.T) {
+	t.Helper()
+	s.process = exec.Command("redis-server", s.file)
+	if err := s.process.Start(); err != nil {
+		t.Fatal(err)
+	}
+	eventually(t, s.Addr()+" has loaded its data", func() bool { return s.info("loading") == "0" })
+}
+
+func (s *configuredServer) kill() {
+	if s.process.Process != nil {
+		_ = s.process.Process.Kill()
+		_ = s.process.Wait()
+	}
+}
+
+func (s *configuredServer) restart(t *testing.T) {
+	t.Helper()
+	s.kill()
+	s.start(t)
+}
+
+func writeLines(t *testing.T, file string, lines ...string) {
+	t.Helper()
+	if err := os.WriteFile(file, []byte(strings.Join(lines, "\n")+"\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+}

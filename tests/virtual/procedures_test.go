@@ -1,0 +1,310 @@
+package virtual_test
+
+import (
+	"errors"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/redlatch/redlatch"
+	"github.com/redlatch/redlatch/admin"
+	"github.com/redlatch/redlatch/core"
+	"github.com/redlatch/redlatch/tests/checker"
+	"github.com/redlatch/redlatch/tests/service"
+	"github.com/redlatch/redlatch/tests/sim"
+)
+
+// The tests in this file follow docs/procedures.md, and their comments name its steps. The procedures that depend on
+// the server's own behavior are tested in package servers.
+
+const (
+	serviceStep = 2 * time.Second
+	longestLock = service.HoldSteps * serviceStep // of the service's Expiry, fixed TTL and minimum hold time
+	guard       = service.TTL                     // the shortest that the service can use
+	downtime    = 10 * time.Second                // of a server that restarts
+)
+
+// settings are what all processes of the service have to agree on.
+type settings struct {
+	nodes  string // in order; "a" is the world's first node
+	prefix string
+	guard  time.Duration
+}
+
+// connect returns a function that creates a provider with the given settings.
+func (w *world) connect(with settings) func() *redlatch.Provider {
+	pickNodes := func(conns []*conn) (nodes []core.Scripter) {
+		for _, letter := range with.nodes {
+			nodes = append(nodes, conns[letter-'a'])
+		}
+		return nodes
+	}
+	opts := redlatch.Options{KeyPrefix: with.prefix, RestartGuard: with.guard}
+	return func() *redlatch.Provider { return w.newProcessOn(pickNodes, opts).Provider }
+}
+
+func (w *world) startService(with settings) *service.Service {
+	w.awaitGuard(with)
+	return service.Start(w.T, service.Config{Step: serviceStep, MaxGap: 2 * serviceStep}, w.connect(with))
+}
+
+// awaitGuard waits until doctor would no longer say that a node has just started.
+func (w *world) awaitGuard(with settings) {
+	for _, letter := range with.nodes {
+		n := w.nodes[letter-'a']
+		if n.Down() {
+			continue
+		}
+		probe := w.connect(settings{string(letter), "doctor:", with.guard})()
+		for probe.Ping(w.ctx) != nil {
+			w.mustSucceed(w.ctx.Err())
+			time.Sleep(time.Second)
+		}
+	}
+}
+
+// holdersOf returns what "redlatch show" would.
+func (w *world) holdersOf(locks *redlatch.Provider, name string) []admin.Holder {
+	w.Helper()
+	state, err := admin.Inspect(w.ctx, service.Locker(locks, name))
+	w.mustSucceed(err)
+	return state.Holders
+}
+
+// waitForOlderLocks follows the section of that name.
+func (w *world) waitForOlderLocks(with settings) {
+	start, command := time.Now(), w.connect(with)() // 1
+	time.Sleep(longestLock)                         // 2
+
+	isOlder := func(h admin.Holder) bool { return h.Since.Before(start) }
+	for slices.ContainsFunc(w.holdersOf(command, service.Owned), isOlder) { // 3
+		time.Sleep(serviceStep)
+	}
+}
+
+func (n *node) restartAfter(downtime time.Duration, keep sim.Keep) {
+	n.Crash(keep)
+	time.Sleep(downtime)
+	n.Restart(0)
+}
+
+func TestProcedureRestartWithPersistence(t *testing.T) {
+	skipIfShort(t)
+	for nodes, unavailable := range map[string][]string{
+		"a":   service.All,
+		"abc": {service.Permits, service.Owned},
+	} {
+		runNamed(t, nodes, len(nodes), func(w *world) {
+			s := w.startService(settings{nodes: nodes})
+			s.AwaitProgress()
+
+			for _, n := range w.nodes {
+				n.restartAfter(downtime, sim.KeepAll) // 2 and 3
+				time.Sleep(expiry)                    // 4
+			}
+			s.Finish(service.Interruptions{Unavailable: unavailable, For: downtime})
+		})
+	}
+}
+
+func TestProcedureRestartWithAGuard(t *testing.T) {
+	skipIfShort(t)
+	for nodes, interrupted := range map[string][]string{
+		"a":   service.All,
+		"abc": {service.Permits},
+	} {
+		runNamed(t, nodes, len(nodes), func(w *world) {
+			with := settings{nodes: nodes, guard: guard}
+			s := w.startService(with)
+			s.AwaitProgress()
+
+			stopped := downtime
+			if len(nodes) == 1 {
+				stopped = longestLock - guard // the minimum hold time is longer than the guard
+			}
+			for _, n := range w.nodes {
+				n.restartAfter(stopped, sim.KeepNone) // 2
+				w.awaitGuard(with)                    // 3
+				w.waitForOlderLocks(with)             // 4
+			}
+			s.Finish(service.Interruptions{Unavailable: interrupted, For: stopped + guard, Lost: interrupted})
+		})
+	}
+}
+
+// changeNodes adds or removes one node.
+func (w *world) changeNodes(s *service.Service, from, to settings) {
+	w.awaitGuard(to) // 1
+
+	resumeOwned, resumePermits := func() {}, func() {}
+	if len(from.nodes) == 1 {
+		resumeOwned = s.Suspend(service.Owned) // 2
+	}
+	if from.nodes[0] != to.nodes[0] {
+		resumePermits = s.Suspend(service.Permits) // 3
+	}
+
+	s.Deploy(w.connect(to)) // 4
+	resumeOwned()           // 5
+	resumePermits()
+	w.waitForOlderLocks(from) // 6
+}
+
+func TestProcedureChangeTheNodes(t *testing.T) {
+	skipIfShort(t)
+	ownedAndPermits := []string{service.Owned, service.Permits}
+	for name, tt := range map[string]struct {
+		lists     []string
+		guard     time.Duration
+		suspended []string
+	}{
+		"add two":           {[]string{"a", "ab", "abc"}, 0, []string{service.Owned}},
+		"remove two":        {[]string{"abc", "ab", "a"}, 0, nil},
+		"replace the last":  {[]string{"abc", "abcd", "abd"}, 0, nil},
+		"replace the first": {[]string{"abc", "abcd", "bcd"}, 0, []string{service.Permits}},
+		"move":              {[]string{"a", "ad", "d"}, 0, ownedAndPermits},
+		"move with a guard": {[]string{"a", "ad", "d"}, 10 * guard, ownedAndPermits},
+	} {
+		runNamed(t, name, 4, func(w *world) {
+			from := settings{nodes: tt.lists[0], guard: tt.guard}
+			s := w.startService(from)
+			s.AwaitProgress()
+			w.nodes[3].restartEmpty() // "d" is a new server
+
+			for _, nodes := range tt.lists[1:] {
+				to := settings{nodes: nodes, guard: tt.guard}
+				w.changeNodes(s, from, to)
+				from = to
+			}
+			s.Finish(service.Interruptions{Unavailable: tt.suspended, For: 10 * serviceStep}) // one deployment
+		})
+	}
+}
+
+func TestProcedureReplaceADeadNode(t *testing.T) {
+	skipIfShort(t)
+	run(t, 4, func(w *world) {
+		w.nodes[2].Crash(sim.KeepNone)
+		s := w.startService(settings{nodes: "abc"})
+		s.AwaitProgress()
+
+		w.changeNodes(s, settings{nodes: "abc"}, settings{nodes: "ab"})
+		w.changeNodes(s, settings{nodes: "ab"}, settings{nodes: "abd"})
+		s.Finish(service.Interruptions{})
+	})
+}
+
+func TestProcedureChangeASharedSetting(t *testing.T) {
+	skipIfShort(t)
+	for name, tt := range map[string]struct{ from, to settings }{
+		"prefix":       {settings{nodes: "abc"}, settings{nodes: "abc", prefix: "lock:"}},
+		"database":     {settings{nodes: "a"}, settings{nodes: "b"}}, // another database is as good as another server
+		"order":        {settings{nodes: "abc"}, settings{nodes: "cba"}},
+		"add guard":    {settings{nodes: "a"}, settings{nodes: "a", guard: guard}},
+		"raise guard":  {settings{nodes: "a", guard: guard}, settings{nodes: "a", guard: 10 * guard}},
+		"remove guard": {settings{nodes: "a", guard: guard}, settings{nodes: "a"}},
+	} {
+		runNamed(t, name, 3, func(w *world) {
+			s := w.startService(tt.from)
+			s.AwaitProgress()
+
+			w.awaitGuard(tt.to)                // 1
+			resume := s.Suspend(service.Owned) // 2
+			s.StopProcesses()                  // 3
+
+			command := w.connect(tt.from)()
+			isHeld := func(name string) bool { return len(w.holdersOf(command, name)) > 0 }
+			for slices.ContainsFunc(service.All, isHeld) { // 4
+				time.Sleep(time.Second)
+			}
+			for tt.from.guard != tt.to.guard && slices.ContainsFunc(w.nodes, (*node).hasLockData) { // 5
+				time.Sleep(time.Second)
+			}
+
+			s.StartProcesses(w.connect(tt.to)) // 6
+			resume()
+			s.Finish(service.Interruptions{Unavailable: service.All, For: 2 * time.Minute})
+		})
+	}
+}
+
+// hasLockData reports whether the node has a key that matches "*}:redlatch:*".
+func (n *node) hasLockData() bool {
+	return slices.ContainsFunc(n.Keys(), func(key string) bool { return strings.Contains(key, "}:redlatch:") })
+}
+
+// This is the mistake that the procedure above avoids. It shows that the service can detect two holders.
+func TestNewPrefixInARollingDeploymentGivesTwoHolders(t *testing.T) {
+	run(t, 1, func(w *world) {
+		s := w.startService(settings{nodes: "a"})
+		time.Sleep(serviceStep)
+		s.Deploy(w.connect(settings{nodes: "a", prefix: "lock:"}))
+
+		for _, name := range []string{service.Leader, service.Busy, service.FixedTTL, service.MinimumHold, service.Permits} {
+			violation, ok := errors.AsType[*checker.Violation](s.Violations(name))
+			if !ok || violation.Rule != checker.RuleExclusion {
+				w.Errorf("%s: got the violation %v, want two holders", name, violation)
+			}
+		}
+	})
+}
+
+// startStuckProcess returns a process that holds each of the service's locks, and never releases them.
+func (w *world) startStuckProcess() *process {
+	p := w.newProcess()
+	w.lock(service.Locker(p.Provider, service.Leader))
+	w.lock(service.Locker(p.Provider, service.Busy))
+	w.lock(service.Locker(p.Provider, service.Permits))
+	w.lock(w.withTTL(p.Mutex(service.FixedTTL), 5*time.Minute))
+	w.lock(redlatch.HoldAtLeast(p.Mutex(service.MinimumHold), 5*time.Minute))
+	_, err := p.OwnedLock(service.Owned).TryAcquire(w.ctx, "stuck", 5*time.Minute, nil)
+	w.mustSucceed(err)
+	return p
+}
+
+func TestProcedureFreeAStuckLock(t *testing.T) {
+	runOn1And3(t, func(w *world) {
+		stuck, with := w.startStuckProcess(), settings{nodes: "abc"[:len(w.nodes)]}
+		s, command := w.startService(with), w.connect(with)()
+		time.Sleep(expiry + time.Second)
+
+		ids := map[string]string{}
+		for _, name := range service.All {
+			ids[name] = w.holdersOf(command, name)[0].ID // 1
+			wantEqual(w, "grants of "+name+" while its holder runs", s.Grants(name), 0)
+		}
+		stuck.kill() // 2
+		for name, id := range ids {
+			w.wantNoError(admin.RevokeNow(w.ctx, service.Locker(command, name), id)) // 3
+		}
+
+		time.Sleep(serviceStep / 2)
+		for name := range ids {
+			wantEqual(w, "grants of "+name, s.Grants(name), 1)
+		}
+		s.Finish(service.Interruptions{})
+	})
+}
+
+func TestProcedureFreeALockWhoseHolderCannotBeStopped(t *testing.T) {
+	skipIfShort(t)
+	run(t, 3, func(w *world) {
+		w.startStuckProcess()
+		with := settings{nodes: "abc"}
+		s, command := w.startService(with), w.connect(with)()
+		time.Sleep(expiry + time.Second)
+
+		concurrently(len(service.All), func(i int) {
+			name := service.All[i]
+			holder := w.holdersOf(command, name)[0]
+			w.wantNoError(admin.Revoke(w.ctx, service.Locker(command, name), holder.ID))
+
+			time.Sleep(time.Until(holder.Until) - fewRoundTrips)
+			wantEqual(w, "grants of "+name+" before it expires", s.Grants(name), 0)
+			time.Sleep(serviceStep / 2)
+			wantEqual(w, "grants of "+name+" afterwards", s.Grants(name), 1)
+		})
+		s.Finish(service.Interruptions{})
+	})
+}
