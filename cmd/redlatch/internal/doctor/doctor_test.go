@@ -1,6 +1,7 @@
 package doctor
 
 import (
+	"context"
 	"errors"
 	"io/fs"
 	"maps"
@@ -101,6 +102,23 @@ func TestShardingProxyIsDetected(t *testing.T) {
 		if got := p.distributesKeys(t.Context()); got != (shards > 1) {
 			t.Errorf("with %d shards, distributesKeys returned %v", shards, got)
 		}
+	}
+}
+
+// An evictingClient loses each key as soon as it has been set.
+type evictingClient struct{ *redis.Client }
+
+func (c evictingClient) Set(ctx context.Context, key string, value any, ttl time.Duration) *redis.StatusCmd {
+	defer c.Del(ctx, key)
+	return c.Client.Set(ctx, key, value, ttl)
+}
+
+func TestServerThatEvictsIsNotMistakenForAProxy(t *testing.T) {
+	client := redis.NewClient(&redis.Options{Addr: redistest.Start(t, 1, nil)[0].Addr()})
+	defer client.Close()
+
+	if p := (&prober{client: evictingClient{client}, key: t.Name()}); p.distributesKeys(t.Context()) {
+		t.Error("distributesKeys returned true")
 	}
 }
 

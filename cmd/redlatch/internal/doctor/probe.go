@@ -186,7 +186,7 @@ func (p *prober) distributesKeys(ctx context.Context) bool {
 		tries  = 24 // with two servers, all of them reach the right one once in 16 million runs
 	)
 
-	start, key := time.Now(), p.ownKey("proxy")
+	key := p.ownKey("proxy")
 	if p.client.Set(ctx, key, "x", ttl).Err() != nil {
 		return false
 	}
@@ -196,7 +196,7 @@ func (p *prober) distributesKeys(ctx context.Context) bool {
 		exists, err := p.client.Eval(ctx, script, []string{p.ownKey(strconv.Itoa(i)), key}).Int()
 		return err == nil && exists == 0
 	})
-	return missed && time.Since(start) < ttl // later, the key may just have expired
+	return missed && p.client.Exists(ctx, key).Val() == 1 // otherwise the key has expired, or has been evicted
 }
 
 // anyConcurrently calls try n times at once, and reports whether any call returned true.
