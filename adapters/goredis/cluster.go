@@ -83,7 +83,8 @@ func (s *Scripter) primaryFor(ctx context.Context, key string) (Client, error) {
 		}
 		if received != key {
 			return nil, fmt.Errorf("%w: Options.MinReplicas does not work with a cluster client that rewrites keys "+
-				"(%q became %q); use Options.KeyPrefix and a client without that hook", core.ErrInvalid, key, received)
+				"(%q became %q); use Options.KeyPrefix and a client without that hook, "+
+				"and switch as in docs/procedures.md#change-a-shared-setting", core.ErrInvalid, key, received)
 		}
 		s.keysVerified.Store(true)
 	}

@@ -4,7 +4,10 @@
 //
 // The locks can share a client with the rest of the program. A client for one address needs no particular
 // options, but avoid a ReadTimeout of -1, GoFrame's default, with which it never gives up on a silent connection.
-// For Sentinel, start from these, which need version 9.18:
+// If the program runs SELECT on its client, even in a pipeline, give the locks another one: a pooled connection
+// stays in the other database, where a held lock is granted again.
+//
+// For Sentinel, start from these options, which need version 9.18:
 //
 //	client := redis.NewFailoverClient(&redis.FailoverOptions{
 //		MasterName:    "main",

@@ -5,6 +5,9 @@
 // The adapter can share a pool with the rest of the program. Set the pool's MaxIdle, or redigo opens a connection
 // for every call. The adapter applies its own read timeout, and dials subscriptions outside the pool.
 //
+// If the program runs SELECT on pooled connections, give the locks another pool: such a connection stays in the
+// other database, where a held lock is granted again.
+//
 // redigo does not follow redirects, so it does not work with Redis Cluster. For Sentinel, the pool's dial
 // function must look up the primary each time.
 //

@@ -16,7 +16,8 @@
 // misses the failover, and leases are lost. With it, the client recovers a few seconds after ConnWriteTimeout.
 //
 // Scripts must reach the primary, which the adapter cannot check. Do not use a client with ReplicaOnly, or with
-// a SendToReplicas function that accepts commands that are not read-only.
+// a SendToReplicas function that accepts commands that are not read-only. Nor may the program run SELECT on it: a
+// connection stays in the other database, where a held lock is granted again.
 //
 // # Connections that a gateway drops
 //

@@ -49,5 +49,6 @@ func (r *Resource) hasRoomBeside(leases []*lockLease) bool {
 
 func deadlockError(own *lockLease) error {
 	return fmt.Errorf("%w: the context carries a lease on the same lock (token %d); "+
-		"release it first, or use WithoutLeases if another goroutine will", core.ErrDeadlock, own.token)
+		"release it first and use the outer context, or see WithoutLeases if another goroutine will release it",
+		core.ErrDeadlock, own.token)
 }

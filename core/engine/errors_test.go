@@ -72,7 +72,7 @@ func TestErrorsOfLock(t *testing.T) {
 		"wrong type": {
 			fake.Error("WRONGTYPE wrong kind"), time.Minute,
 			node0 + "WRONGTYPE wrong kind (another program or another kind of lock uses one of the keys " + keys +
-				"; use another name, or set Options.KeyPrefix)",
+				"; to change the lock's name or Options.KeyPrefix, follow docs/procedures.md#change-a-shared-setting)",
 			nil, observe.Outage,
 		},
 		"no password": {
@@ -89,7 +89,8 @@ func TestErrorsOfLock(t *testing.T) {
 		},
 		"lock in use with a different RestartGuard": {
 			fake.Error("GUARDMISMATCH in use"), time.Minute,
-			node0 + "invalid configuration: GUARDMISMATCH in use", []error{core.ErrInvalid}, observe.Invalid,
+			node0 + "invalid configuration: GUARDMISMATCH in use" +
+				" (to change it, follow docs/procedures.md#change-a-shared-setting)", []error{core.ErrInvalid}, observe.Invalid,
 		},
 	} {
 		fake.Subtest(t, name, func(t *testing.T) {

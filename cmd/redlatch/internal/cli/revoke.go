@@ -22,13 +22,14 @@ lock, or is held through another library.`
 
 const revokeHelp = `Take a lock away from its holder.
 
-The holder can no longer extend the lock, and finds out when it next tries to. A
-"redlatch run" command, or a program that uses Lease.ReleaseRequested, finds out
-at once. Others get the lock when the holder releases it or when it expires, so
-revoking does not create a second holder.
+The holder can no longer extend the lock, and usually finds out in about a
+second. A "redlatch run" command, or a program that uses Lease.ReleaseRequested,
+finds out at once, and the owner of an owned lock at its next call. Others get
+the lock when the holder releases it or when it expires, so revoking does not
+create a second holder.
 
 With --now the lock is free at once. The next holder may then start while the
-revoked one is still working.
+revoked one is still working, so follow docs/procedures.md#free-a-stuck-lock.
 
 --holder is required. If you omit it, nothing is revoked, and the error lists
 the holders to choose from. The exit code is 1 if the lock has no holder.`

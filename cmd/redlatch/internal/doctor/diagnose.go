@@ -19,6 +19,12 @@ const (
 	clusterSlots         = 16384
 
 	permissionsFix = "see docs/running.md for the permissions that locks need, and docs/errors.md for other errors"
+
+	// A fix that moves the locks or restarts a server gives two holders unless it follows a procedure.
+	persistenceProcedure   = "docs/procedures.md#turn-on-persistence"
+	restartProcedure       = "docs/procedures.md#restart-the-servers"
+	nodesProcedure         = "docs/procedures.md#change-the-nodes"
+	sharedSettingProcedure = "docs/procedures.md#change-a-shared-setting"
 )
 
 var errUnexpectedReply = errors.New("unexpected reply")
@@ -137,7 +143,8 @@ func (d *diagnosis) checkCommands() {
 func (d *diagnosis) checkIsolation() {
 	if d.isDuplicate {
 		d.report.isDuplicate = true
-		d.add(Error, fmt.Sprintf("same server as node %d", d.duplicateOf), "list each server only once")
+		d.add(Error, fmt.Sprintf("same server as node %d", d.duplicateOf),
+			"list each server only once; if programs use this list, follow "+sharedSettingProcedure)
 	}
 	if d.scriptsInterleave {
 		d.add(Unsafe, "scripts are not atomic: other commands run in the middle of them",
@@ -145,12 +152,12 @@ func (d *diagnosis) checkIsolation() {
 	}
 	if d.distributesKeys {
 		d.add(Unsafe, "this is a proxy that spreads keys over several servers, and may move a held lock",
-			"list the servers behind the proxy as separate nodes")
+			"list the servers behind the proxy as separate nodes; follow "+sharedSettingProcedure)
 	}
 	for field := range d.info {
 		if strings.HasPrefix(field, "crdt") {
 			d.add(Unsafe, "this is an Active-Active database, in which each region grants locks by itself",
-				"use a database with a single primary")
+				"use a database with a single primary; follow "+sharedSettingProcedure)
 			break
 		}
 	}
@@ -169,7 +176,7 @@ func (d *diagnosis) checkSemaphores() {
 			names += fmt.Sprintf(" and %d more", n-maxListed)
 		}
 		d.add(Warning, "some client lists this node first, and so has its own permits for the semaphores "+names,
-			"list the nodes in the same order for all clients")
+			"list the nodes in the same order for all clients; follow "+sharedSettingProcedure)
 	}
 }
 
@@ -190,13 +197,13 @@ func (d *diagnosis) checkTLS() {
 func (d *diagnosis) checkVersion() {
 	var major int
 	if _, err := fmt.Sscanf(d.report.Server, "redis %d.", &major); err == nil && major < minRedisMajorVersion {
-		d.add(Warning, d.report.Server+" is not supported", "upgrade to Redis 6.0 or later")
+		d.add(Warning, d.report.Server+" is not supported", "upgrade to Redis 6.0 or later; follow "+restartProcedure)
 	}
 }
 
 func (d *diagnosis) checkPersistence() {
-	const fix = "set appendonly yes and appendfsync always, or give all clients the same --restart-guard " +
-		"(Options.RestartGuard)"
+	const fix = "follow " + persistenceProcedure + ", or " + sharedSettingProcedure +
+		" to give all clients a --restart-guard (Options.RestartGuard)"
 
 	switch uptime := time.Duration(d.info.number("uptime_in_seconds")) * time.Second; {
 	case d.hasRestartGuard() && uptime <= d.opts.RestartGuard:
@@ -213,7 +220,8 @@ func (d *diagnosis) checkPersistence() {
 	}
 
 	if d.info["rdb_last_bgsave_status"] == "err" {
-		d.add(Warning, "its last snapshot failed, so it may refuse writes (MISCONF)", "check its log and its disk")
+		d.add(Warning, "its last snapshot failed, so it may refuse writes (MISCONF)",
+			"check its log and its disk, and then run BGSAVE")
 	}
 }
 
@@ -223,10 +231,11 @@ func (d *diagnosis) checkMemory() {
 	case limit == 0:
 	case policy != "" && policy != "noeviction":
 		d.add(Unsafe, fmt.Sprintf("maxmemory-policy is %s, so it may evict a held lock and grant it again", policy),
-			"set maxmemory-policy noeviction")
+			"set maxmemory-policy noeviction and save the configuration; if your data relies on eviction, "+
+				"follow "+nodesProcedure+" to give the locks a server of their own")
 	case 100*used/limit > maxMemoryPercent:
 		d.add(Warning, fmt.Sprintf("it uses %d%% of maxmemory, and a full server grants no locks", 100*used/limit),
-			"raise maxmemory, or give the locks a server of their own")
+			"raise maxmemory, or follow "+nodesProcedure+" to give the locks a server of their own")
 	}
 }
 
@@ -239,7 +248,8 @@ func (d *diagnosis) checkReplication() {
 			"add replicas, or lower --min-replicas (Options.MinReplicas)")
 	case replicas > required:
 		d.add(Warning, "a failover may promote a replica that lacks the latest locks, and would grant them again",
-			fmt.Sprintf("give all clients --min-replicas %d (Options.MinReplicas), or use independent nodes", replicas))
+			fmt.Sprintf("give all clients --min-replicas %d (Options.MinReplicas), or follow %s to use independent nodes",
+				replicas, nodesProcedure))
 	}
 }
 
@@ -251,6 +261,6 @@ func (d *diagnosis) checkCluster() {
 			"grant +cluster|info to the user")
 	case state != "ok" || slots != clusterSlots:
 		d.add(Error, fmt.Sprintf("the cluster's state is %q, and it serves %d of %d slots", state, slots, clusterSlots),
-			"run redis-cli --cluster check")
+			"run redis-cli --cluster check HOST:PORT to find the cause, and --cluster fix for unassigned slots")
 	}
 }
