@@ -49,6 +49,6 @@ func (r *Resource) hasRoomBeside(leases []*lockLease) bool {
 
 func deadlockError(own *lockLease) error {
 	return fmt.Errorf("%w: the context carries a lease on the same lock (token %d); "+
-		"release it first and use the outer context, or see WithoutLeases if another goroutine will release it",
+		"lock it again only after Do or Run has returned, or see WithoutLeases for another goroutine",
 		core.ErrDeadlock, own.token)
 }

@@ -96,7 +96,7 @@ func TestLinksHaveTargets(t *testing.T) {
 func TestProceduresThatCodeNamesExist(t *testing.T) {
 	existing := anchors(readFile(t, repoRoot, "docs/procedures.md"))
 	reference := regexp.MustCompile(`docs/procedures\.md#([\w-]+)`)
-	for _, dir := range []string{"admin", "adapters/*", "core", "core/internal/*", "cmd/redlatch/internal/*"} {
+	for _, dir := range []string{"admin", "adapters/*", "core", "core/internal/*", "cmd/redlatch/internal/*", "owned"} {
 		matches := reference.FindAllStringSubmatch(readPackage(t, dir), -1)
 		if len(matches) == 0 {
 			t.Errorf("%s names no procedure", dir)

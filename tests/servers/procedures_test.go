@@ -1,6 +1,7 @@
 package servers_test
 
 import (
+	"errors"
 	"fmt"
 	"net"
 	"os"
@@ -57,14 +58,16 @@ func TestProcedureFailOverWithSentinel(t *testing.T) {
 			s := startService(t, connectInTurn(t, exampleClients, opts, g.endpoint()))
 			old, sentinel := g.primary, g.sentinels[0]
 
-			g.setDownAfter(t, 10*time.Minute)                          // 1
-			old.do(t, "CLIENT", "PAUSE", 600000, "WRITE")              // 2
-			eventually(t, "the replicas have caught up", func() bool { // 3
-				caughtUp := fmt.Sprintf(",offset=%s,", old.info("master_repl_offset"))
-				return strings.Contains(old.info("slave0"), caughtUp) && strings.Contains(old.info("slave1"), caughtUp)
-			})
-			eventually(t, "Sentinel starts the failover", func() bool { // 4
-				return sentinel.control.Do(t.Context(), "SENTINEL", "FAILOVER", g.Name()).Err() == nil
+			g.setDownAfter(t, 10*time.Minute) // 1
+			eventually(t, "Sentinel starts the failover", func() bool {
+				old.do(t, "CLIENT", "PAUSE", 600000, "WRITE")                                   // 2
+				g.awaitEqualOffsets(t)                                                          // 3
+				err := sentinel.control.Do(t.Context(), "SENTINEL", "FAILOVER", g.Name()).Err() // 4
+				if err != nil {                                                                 // a Sentinel that has just started may not know the replicas well enough
+					old.do(t, "CLIENT", "UNPAUSE")
+					time.Sleep(time.Second)
+				}
+				return err == nil
 			})
 
 			var promoted []any
@@ -82,12 +85,24 @@ func TestProcedureFailOverWithSentinel(t *testing.T) {
 	}
 }
 
+// awaitEqualOffsets waits until the primary reports that every replica has acknowledged all of its writes.
+func (g *sentinelGroup) awaitEqualOffsets(t *testing.T) {
+	t.Helper()
+	for i := range g.replicas {
+		eventually(t, "a replica has caught up", func() bool {
+			want := fmt.Sprintf("state=online,offset=%s,", g.primary.info("master_repl_offset"))
+			return strings.Contains(g.primary.info(fmt.Sprint("slave", i)), want)
+		})
+	}
+}
+
 func TestProcedureFailOverOnACluster(t *testing.T) {
 	t.Parallel()
 	c := startReplicatedCluster(t, waitLimit)
 	s := startService(t, connectInTurn(t, clusterClients, nil, c.endpoint()))
 
-	for _, replica := range c.replicas {
+	for i, replica := range c.replicas {
+		replica.awaitReplicationFrom(t, c.primaries[i])                                                    // 1
 		replica.do(t, "CLUSTER", "FAILOVER")                                                               // 2
 		eventually(t, "the replica is a primary", func() bool { return replica.info("role") == "master" }) // 3
 		c.awaitAgreement(t)
@@ -120,10 +135,14 @@ func TestProcedureMoveAnAddress(t *testing.T) {
 	// The old server is now put to another use, where no process may get a lock.
 	old.do(t, "REPLICAOF", "NO", "ONE")
 	held := mustLock(t, goRedisClient.connect(t, nil, next.endpoint()).Mutex("new"))
+	ctx := testContext(t)
 	for _, p := range idle {
-		for range 20 { // rueidis picks one of its connections at random
-			if tryLockAndRelease(testContext(t), p.Mutex(held.Name())) == nil {
-				t.Fatal("an idle process got a lock that is held on the new primary")
+		for refusals := 0; refusals < 20; { // rueidis picks one of its connections at random
+			switch err := tryLockAndRelease(ctx, p.Mutex(held.Name())); {
+			case errors.Is(err, redlatch.ErrNotAcquired):
+				refusals++
+			case ctx.Err() != nil || !isTemporary(err): // a killed connection may fail a call
+				t.Fatalf("an idle process got the error %v for a lock that is held on the new primary", err)
 			}
 		}
 	}
@@ -161,6 +180,7 @@ func TestProcedureTurnOnPersistence(t *testing.T) {
 	t.Parallel()
 	server := startConfiguredServer(t)
 	s := startService(t, connectInTurn(t, exampleClients, nil, server.endpoint()))
+	h := holdEveryKind(t, goRedisClient.connect(t, frequentExtensions(), server.endpoint()), "held")
 
 	server.do(t, "CONFIG", "SET", "appendfsync", "always") // 1
 	server.do(t, "CONFIG", "SET", "appendonly", "yes")
@@ -169,9 +189,10 @@ func TestProcedureTurnOnPersistence(t *testing.T) {
 			server.info("aof_last_bgrewrite_status") == "ok"
 	})
 	server.do(t, "CONFIG", "REWRITE") // 3
+	s.Finish(service.Interruptions{})
 
 	server.restart(t)
-	s.Finish(failingCalls)
+	h.mustStillHold(t, goRedisClient.connect(t, nil, server.endpoint()))
 }
 
 func TestProcedureRotateAPassword(t *testing.T) {

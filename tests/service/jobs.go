@@ -153,11 +153,21 @@ func (s *Service) runPipeline(ctx context.Context, owner string) error {
 	}
 
 	end(current.ValidUntil)
-	err = s.callOwned(ctx, func(lock *redlatch.OwnedLock) error { return lock.Release(ctx, owner) })
-	if errors.Is(err, owned.ErrNotLocked) {
-		return nil // an earlier call failed after it had released the lock
+	tries := 0
+	err = s.callOwned(ctx, func(lock *redlatch.OwnedLock) error {
+		tries++
+		return lock.Release(ctx, owner)
+	})
+
+	wasNotHeld := errors.Is(err, owned.ErrNotLocked) || errors.Is(err, redlatch.ErrNotAcquired)
+	switch {
+	case wasNotHeld && tries > 1:
+		return nil // an earlier try failed after it had released the lock
+	case wasNotHeld:
+		return errors.Join(redlatch.ErrLost, err)
+	default:
+		return err
 	}
-	return err
 }
 
 // callOwned calls f through the newest process, as a load balancer would. It tries again if that process shuts down

@@ -3,7 +3,6 @@ package virtual_test
 import (
 	"errors"
 	"slices"
-	"strings"
 	"testing"
 	"time"
 
@@ -23,6 +22,7 @@ const (
 	longestLock = service.HoldSteps * serviceStep // of the service's Expiry, fixed TTL and minimum hold time
 	guard       = service.TTL                     // the shortest that the service can use
 	downtime    = 10 * time.Second                // of a server that restarts
+	suspension  = 12 * serviceStep                // of a lock that is not used during a deployment
 )
 
 // settings are what all processes of the service have to agree on.
@@ -137,10 +137,8 @@ func TestProcedureRestartWithAGuard(t *testing.T) {
 func (w *world) changeNodes(s *service.Service, from, to settings) {
 	w.awaitGuard(to) // 1
 
-	resumeOwned, resumePermits := func() {}, func() {}
-	if len(from.nodes) == 1 {
-		resumeOwned = s.Suspend(service.Owned) // 2
-	}
+	resumeOwned := s.Suspend(service.Owned) // 2
+	resumePermits := func() {}
 	if from.nodes[0] != to.nodes[0] {
 		resumePermits = s.Suspend(service.Permits) // 3
 	}
@@ -148,23 +146,21 @@ func (w *world) changeNodes(s *service.Service, from, to settings) {
 	s.Deploy(w.connect(to)) // 4
 	resumeOwned()           // 5
 	resumePermits()
-	w.waitForOlderLocks(from) // 6
+	w.waitForOlderLocks(to) // 6
 }
 
 func TestProcedureChangeTheNodes(t *testing.T) {
 	skipIfShort(t)
-	ownedAndPermits := []string{service.Owned, service.Permits}
 	for name, tt := range map[string]struct {
-		lists     []string
-		guard     time.Duration
-		suspended []string
+		lists []string
+		guard time.Duration
 	}{
-		"add two":           {[]string{"a", "ab", "abc"}, 0, []string{service.Owned}},
-		"remove two":        {[]string{"abc", "ab", "a"}, 0, nil},
-		"replace the last":  {[]string{"abc", "abcd", "abd"}, 0, nil},
-		"replace the first": {[]string{"abc", "abcd", "bcd"}, 0, []string{service.Permits}},
-		"move":              {[]string{"a", "ad", "d"}, 0, ownedAndPermits},
-		"move with a guard": {[]string{"a", "ad", "d"}, 10 * guard, ownedAndPermits},
+		"add two":           {[]string{"a", "ab", "abc"}, 0},
+		"remove two":        {[]string{"abc", "ab", "a"}, 0},
+		"replace the last":  {[]string{"abc", "abcd", "abd"}, 0},
+		"replace the first": {[]string{"abc", "abcd", "bcd"}, 0},
+		"move":              {[]string{"a", "ad", "d"}, 0},
+		"move with a guard": {[]string{"a", "ad", "d"}, 10 * guard},
 	} {
 		runNamed(t, name, 4, func(w *world) {
 			from := settings{nodes: tt.lists[0], guard: tt.guard}
@@ -177,7 +173,12 @@ func TestProcedureChangeTheNodes(t *testing.T) {
 				w.changeNodes(s, from, to)
 				from = to
 			}
-			s.Finish(service.Interruptions{Unavailable: tt.suspended, For: 10 * serviceStep}) // one deployment
+
+			suspended := []string{service.Owned}
+			if from.nodes[0] != 'a' {
+				suspended = append(suspended, service.Permits)
+			}
+			s.Finish(service.Interruptions{Unavailable: suspended, For: suspension})
 		})
 	}
 }
@@ -191,7 +192,7 @@ func TestProcedureReplaceADeadNode(t *testing.T) {
 
 		w.changeNodes(s, settings{nodes: "abc"}, settings{nodes: "ab"})
 		w.changeNodes(s, settings{nodes: "ab"}, settings{nodes: "abd"})
-		s.Finish(service.Interruptions{})
+		s.Finish(service.Interruptions{Unavailable: []string{service.Owned}, For: suspension})
 	})
 }
 
@@ -229,9 +230,21 @@ func TestProcedureChangeASharedSetting(t *testing.T) {
 	}
 }
 
-// hasLockData reports whether the node has a key that matches "*}:redlatch:*".
-func (n *node) hasLockData() bool {
-	return slices.ContainsFunc(n.Keys(), func(key string) bool { return strings.Contains(key, "}:redlatch:") })
+func (n *node) hasLockData() bool { return len(n.list("KEYS", "*[}|]:redlatch:*")) > 0 }
+
+func TestProcedureLeaveNodesThatAreGone(t *testing.T) {
+	skipIfShort(t)
+	run(t, 2, func(w *world) {
+		s := w.startService(settings{nodes: "a"})
+		s.AwaitProgress()
+		time.Sleep(expiry)
+		w.nodes[0].Crash(sim.KeepNone)
+
+		s.StopProcesses()                                 // 3
+		time.Sleep(longestLock)                           // in place of 2, 4 and 5
+		s.StartProcesses(w.connect(settings{nodes: "b"})) // 6
+		s.Finish(service.Interruptions{Unavailable: service.All, For: longestLock + 4*timeout, Lost: service.All})
+	})
 }
 
 // This is the mistake that the procedure above avoids. It shows that the service can detect two holders.
@@ -264,6 +277,7 @@ func (w *world) startStuckProcess() *process {
 }
 
 func TestProcedureFreeAStuckLock(t *testing.T) {
+	skipIfShort(t)
 	runOn1And3(t, func(w *world) {
 		stuck, with := w.startStuckProcess(), settings{nodes: "abc"[:len(w.nodes)]}
 		s, command := w.startService(with), w.connect(with)()
