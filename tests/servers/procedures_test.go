@@ -63,7 +63,9 @@ func TestProcedureFailOverWithSentinel(t *testing.T) {
 				old.do(t, "CLIENT", "PAUSE", 600000, "WRITE")                                   // 2
 				g.awaitEqualOffsets(t)                                                          // 3
 				err := sentinel.control.Do(t.Context(), "SENTINEL", "FAILOVER", g.Name()).Err() // 4
-				if err != nil {                                                                 // a Sentinel that has just started may not know the replicas well enough
+
+				// A Sentinel that has just started may not know the replicas well enough.
+				if redis.HasErrorPrefix(err, "NOGOODSLAVE") {
 					old.do(t, "CLIENT", "UNPAUSE")
 					time.Sleep(time.Second)
 				}
@@ -75,7 +77,7 @@ func TestProcedureFailOverWithSentinel(t *testing.T) {
 				promoted = sentinel.do(t, "SENTINEL", "GET-MASTER-ADDR-BY-NAME", g.Name()).([]any)
 				return promoted[1] != old.port()
 			})
-			old.do(t, "REPLICAOF", promoted[0], promoted[1]) // 6
+			old.do(t, "REPLICAOF", promoted[0], promoted[1]) // 6; it has no configuration file to rewrite
 			old.do(t, "CLIENT", "UNPAUSE")                   // 7
 			g.setDownAfter(t, waitLimit)                     // 8
 
@@ -219,7 +221,7 @@ func TestProcedureRotateAPassword(t *testing.T) {
 
 	changeAndSave(">new")        // 1 and 2
 	s.Deploy(connectWith("new")) // 3
-	changeAndSave("<old")        // 4
+	changeAndSave("<old")        // 5
 	s.Finish(service.Interruptions{})
 
 	for _, server := range []*configuredServer{primary, replica} {
