@@ -138,7 +138,10 @@ func (s *Service) runPipeline(ctx context.Context, owner string) error {
 	}
 	end := s.recordGrant(Owned, requested, current.Token)
 
-	for steps := 0; steps < pipelineSteps && backoff.Sleep(ctx, renewalSteps*s.config.Step); steps += renewalSteps {
+	for range pipelineSteps / renewalSteps {
+		if !backoff.Sleep(ctx, renewalSteps*s.config.Step) || s.isSuspended(Owned) {
+			break
+		}
 		err := s.callOwned(ctx, func(lock *redlatch.OwnedLock) error {
 			renewed, err := lock.Renew(ctx, owner, TTL)
 			if err == nil {

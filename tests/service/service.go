@@ -127,11 +127,17 @@ func (s *Service) newestProcess() *process {
 }
 
 // Suspend keeps new work from using the named lock until resume is called, and waits for the current work to finish.
+// A pipeline finishes at its next renewal, so that this wait cannot stand in for one that a test has left out.
 func (s *Service) Suspend(name string) (resume func()) {
 	s.t.Helper()
 	s.update(name, func(r *record) { r.isSuspended = true })
 	s.await(name, "is no longer in use", func(r *record) bool { return r.calls == 0 })
 	return func() { s.update(name, func(r *record) { r.isSuspended = false }) }
+}
+
+func (s *Service) isSuspended(name string) (is bool) {
+	s.update(name, func(r *record) { is = r.isSuspended })
+	return is
 }
 
 // Grants returns how often the named lock has been granted.

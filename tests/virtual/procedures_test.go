@@ -241,7 +241,7 @@ func TestProcedureLeaveNodesThatAreGone(t *testing.T) {
 		w.nodes[0].Crash(sim.KeepNone)
 
 		s.StopProcesses()                                 // 3
-		time.Sleep(longestLock)                           // in place of 4 and 5
+		time.Sleep(longestLock)                           // in place of 4
 		s.StartProcesses(w.connect(settings{nodes: "b"})) // 6
 		s.Finish(service.Interruptions{Unavailable: service.All, For: longestLock + 4*timeout, Lost: service.All})
 	})
