@@ -127,7 +127,7 @@ func (s *Service) newestProcess() *process {
 }
 
 // Suspend keeps new work from using the named lock until resume is called, and waits for the current work to finish.
-// A pipeline finishes at its next renewal, so that this wait cannot stand in for one that a test has left out.
+// A pipeline finishes at its next renewal, so that this wait does not hide one that a test has left out.
 func (s *Service) Suspend(name string) (resume func()) {
 	s.t.Helper()
 	s.update(name, func(r *record) { r.isSuspended = true })

@@ -254,7 +254,10 @@ func TestNewPrefixInARollingDeploymentGivesTwoHolders(t *testing.T) {
 		time.Sleep(serviceStep)
 		s.Deploy(w.connect(settings{nodes: "a", prefix: "lock:"}))
 
-		for _, name := range []string{service.Leader, service.Busy, service.FixedTTL, service.MinimumHold, service.Permits} {
+		for _, name := range service.All {
+			if name == service.Owned {
+				continue // its owner finds out at a renewal, before the next one gets it
+			}
 			violation, ok := errors.AsType[*checker.Violation](s.Violations(name))
 			if !ok || violation.Rule != checker.RuleExclusion {
 				w.Errorf("%s: got the violation %v, want two holders", name, violation)
