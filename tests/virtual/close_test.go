@@ -104,6 +104,27 @@ func TestCloseKeepsTheLockUntilDosFunctionReturns(t *testing.T) {
 	})
 }
 
+func TestCloseKeepsEveryLockOfLockAllUntilRunsFunctionReturns(t *testing.T) {
+	runOn1And3(t, func(w *world) {
+		p, rival, names := w.newProcess(), w.newProcess(), []string{"a", "b", "c"}
+		lease := w.lockAll(p.mutexes(names...)...)
+		job := w.inBackground(func() error {
+			return lease.Run(w.ctx, func(context.Context) error { time.Sleep(time.Second); return nil })
+		})
+
+		closing := w.inBackground(p.Close)
+		for _, name := range names {
+			w.wantBusy(rival.Mutex(name))
+		}
+
+		w.wantNoError(job.result(time.Second))
+		w.wantNoError(closing.result(fewRoundTrips))
+		for _, name := range names {
+			w.wantFree(rival.Mutex(name))
+		}
+	})
+}
+
 func TestCloseDoesNotReleaseTheLockOfAFunctionThatIgnoresIt(t *testing.T) {
 	run(t, 1, func(w *world) {
 		p := w.newProcess()
