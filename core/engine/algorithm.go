@@ -13,8 +13,8 @@ type Algorithm interface {
 	// [core.NodeError] of each node that kept it from succeeding.
 	TryAcquire(ctx context.Context, r *Resource) (Acquired, error)
 
-	// NewWaiter returns a waiter for the lock. It does not contact the nodes. If ticket is not 0, it
-	// comes from an earlier waiter for the same lock, whose position the new one takes over.
+	// NewWaiter returns a waiter for the lock. It does not contact the nodes. If ticket is not 0, the waiter
+	// queues with it, to take over the position of an earlier waiter or to join the readers whose turn has come.
 	NewWaiter(r *Resource, ticket int64) Waiter
 }
 

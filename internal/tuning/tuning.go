@@ -125,6 +125,10 @@ const (
 	// polling. It is also how many readers or permits the process gets per round trip.
 	MaxWaitersPerLock = 64
 
+	// StragglersPerGrant is how many of those entries each grant in a readers' turn moves to the front. With two, they
+	// have all moved after six round trips. Moving them at once could release every reservation, and let a writer in.
+	StragglersPerGrant = 2
+
 	// QueueEntryRefreshPercent is how much of its TTL a queue entry uses up before it is refreshed, if an
 	// entry of the same process is ahead of it. By default, that makes 22 calls a second for a full queue, and
 	// leaves each about a second to arrive. One that is late gets its position back.

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/redlatch/redlatch"
+	"github.com/redlatch/redlatch/core"
 	"github.com/redlatch/redlatch/internal/tuning"
 	"github.com/redlatch/redlatch/tests/sim"
 )
@@ -808,6 +809,184 @@ func TestIdleReadersKeepTheirTurn(t *testing.T) {
 					w.release(r.granted(noDelay))
 				}
 				w.release(behind.granted(fewRoundTrips))
+			})
+		})
+	}
+}
+
+// manyReaders is more than a process has queue entries for.
+const manyReaders = 2*tuning.MaxWaitersPerLock + 20
+
+// runReaders runs test on one node and on three, with each adapter and with a fixed TTL. read is the read lock of p.
+func runReaders(t *testing.T, test func(w *world, p *process, read redlatch.Locker)) {
+	for name, tt := range map[string]struct {
+		adapt adapter
+		ttl   time.Duration
+	}{
+		"full adapter":  {fullAdapter, 0},
+		"basic adapter": {basicAdapter, 0},
+		"fixed TTL":     {fullAdapter, time.Minute},
+	} {
+		t.Run(name, func(t *testing.T) {
+			runOn1And3(t, func(w *world) {
+				p := w.newProcessOn(tt.adapt, redlatch.Options{})
+				test(w, p, w.withTTL(p.reader(), tt.ttl))
+			})
+		})
+	}
+}
+
+// waitToRead starts manyReaders calls of Lock at once.
+func (w *world) waitToRead(read redlatch.Locker) []*waiter {
+	return w.waitMany(manyReaders, func(int) redlatch.Locker { return read })
+}
+
+// allGranted returns the waiters' leases, which they must all get within limit.
+func (w *world) allGranted(waiters []*waiter, limit time.Duration) (leases []*redlatch.Lease) {
+	w.Helper()
+	time.Sleep(limit)
+	for _, wt := range waiters {
+		leases = append(leases, wt.granted(noDelay))
+	}
+	return leases
+}
+
+func TestTurnAdmitsAllWaitingReadersAndNoLaterOnes(t *testing.T) {
+	runReaders(t, func(w *world, p *process, read redlatch.Locker) {
+		lease := w.lock(w.newProcess().writer())
+		first := w.wait(read)
+		readers := append(w.waitToRead(read), first)
+		next := w.wait(w.newProcess().writer())
+		wantEqual(w, "queue entries", len(w.nodes[0].queue(reader)), tuning.MaxWaitersPerLock+1)
+
+		p.setRoundTrip(20 * ms) // so that a reader can arrive during the turn
+		w.release(lease)
+		first.granted(time.Second)
+		late := w.wait(read)
+
+		leases := w.allGranted(readers, time.Second)
+		w.wantWaiting(next, late)
+		w.release(leases...)
+		w.wantServedInOrder([]*waiter{next, late}, time.Second)
+	})
+}
+
+// The writer joins an empty queue, so it has the same ticket as the readers that go to the front.
+func TestTurnGoesAheadOfAWriterWithTheLowestTicket(t *testing.T) {
+	runOn1And3(t, func(w *world) {
+		lease, p, rival := w.lock(w.newProcess().writer()), w.newProcess(), w.newProcess()
+		p.setRoundTrip(60 * ms)
+		readers := w.waitToRead(p.reader())
+		time.Sleep(timeout + 500*ms) // the entries are refreshed, with a claim window that suits the distance
+
+		w.release(lease)
+		next := w.wait(rival.writer())
+		ticketOne := w.nodes[0].list("ZRANGEBYSCORE", writer.queueKey(), "1", "1")
+		wantEqual(w, "waiters with the lowest ticket", len(ticketOne), 1)
+		w.wantWaiting(readers...)
+
+		w.release(w.allGranted(readers, time.Second)...)
+		w.release(next.granted(fewRoundTrips))
+	})
+}
+
+// All but one of the process's queue entries are behind the writer, and one entry admits one reader per round trip.
+func TestTurnUsesTheQueueEntriesBehindTheWriter(t *testing.T) {
+	runReaders(t, func(w *world, p *process, read redlatch.Locker) {
+		lease := w.lock(w.newProcess().writer())
+		first := w.wait(read)
+		next := w.wait(w.newProcess().writer())
+		behind := w.waitMany(tuning.MaxWaitersPerLock, func(int) redlatch.Locker { return read })
+
+		p.setRoundTrip(20 * ms)
+		w.release(lease)
+		w.release(w.allGranted(append(behind, first), time.Second)...)
+		w.release(next.granted(fewRoundTrips))
+	})
+}
+
+func TestReadersThatAllHaveQueueEntriesDoNotOvertakeAWriter(t *testing.T) {
+	runReaders(t, func(w *world, _ *process, read redlatch.Locker) {
+		lease := w.lock(w.newProcess().writer())
+		ahead := []*waiter{w.wait(read), w.wait(read)}
+		queue := []*waiter{w.wait(w.newProcess().writer()), w.wait(read)}
+
+		w.release(lease)
+		w.release(w.allGranted(ahead, time.Second)...)
+		w.wantServedInOrder(queue, time.Second)
+	})
+}
+
+// The first readers release the lock before the others' requests arrive.
+func TestReadersWhoseTurnIsInterruptedMakeFewCallsAndGoNext(t *testing.T) {
+	const seconds = 3
+	withoutPipelines := adaptEach(func(c *conn) core.Scripter { // so a request can be delayed without the releases
+		return struct {
+			core.Scripter
+			core.Subscriber
+		}{c, c}
+	})
+
+	runOn1And3(t, func(w *world) {
+		lease, p := w.lock(w.newProcess().writer()), w.newProcessOn(withoutPipelines, redlatch.Options{})
+		early := w.waitMany(tuning.MaxWaitersPerLock, func(int) redlatch.Locker { return p.reader() })
+		rest := w.waitToRead(p.reader())
+		writers := w.waitInNewProcesses(2, writer.lock, redlatch.Options{})
+
+		stopDelaying := p.inject("acquire", always, delayRequest(claimWindow/2))
+		w.release(lease)
+		concurrently(len(early), func(i int) { w.release(early[i].granted(time.Second)) })
+		lease = writers[0].granted(claimWindow)
+		stopDelaying()
+		late := w.wait(p.reader())
+		time.Sleep(claimWindow)
+
+		before := p.conns[0].calls(anyScript)
+		time.Sleep(seconds * time.Second)
+		wantBetween(w, "calls a second", (p.conns[0].calls(anyScript)-before)/seconds, 1, 29)
+		wantEqual(w, "queue entries", len(w.nodes[0].queue(reader)), tuning.MaxWaitersPerLock+1)
+
+		w.release(lease)
+		w.release(w.allGranted(rest, claimWindow)...)
+		w.wantServedInOrder([]*waiter{writers[1], late}, fewRoundTrips)
+	})
+}
+
+// The readers are far away, so they return to the queue faster than they can be admitted.
+func TestWriterGetsItsTurnAmongEndlessReaders(t *testing.T) {
+	const duration, hold, distance = 2 * time.Second, 20 * ms, 80 * ms
+	healthy := func(*conn) {}
+	distant := func(c *conn) { c.setRoundTrip(2 * distance) }
+	down := func(c *conn) { c.link.Cut(true) }
+
+	for _, tt := range []struct {
+		name      string
+		nodes     int
+		adapt     adapter
+		ttl       time.Duration
+		firstNode func(*conn)
+	}{
+		{"one node", 1, fullAdapter, 0, healthy},
+		{"fixed TTL", 1, fullAdapter, time.Minute, healthy},
+		{"basic adapter", 1, basicAdapter, 0, healthy},
+		{"one of three distant", 3, fullAdapter, 0, distant},
+		{"one of three down", 3, fullAdapter, 0, down},
+		{"one of three down, basic adapter, fixed TTL", 3, basicAdapter, time.Minute, down},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			if tt.nodes > 1 {
+				skipIfShort(t)
+			}
+			run(t, tt.nodes, func(w *world) {
+				p, rival := w.newProcessOn(tt.adapt, redlatch.Options{}), w.newProcessOn(tt.adapt, redlatch.Options{})
+				p.setRoundTrip(distance)
+				tt.firstNode(p.conns[0])
+				tt.firstNode(rival.conns[0])
+
+				readers := slices.Repeat([]redlatch.Locker{w.withTTL(p.reader(), tt.ttl)}, 3*tuning.MaxWaitersPerLock)
+				result := w.contend(duration, hold, append(readers, w.withTTL(rival.writer(), tt.ttl))...)
+				wantBetween(w, "the fewest grants to one caller", slices.Min(result.grants), 2, int(duration/hold))
+				wantBetween(w, "the longest wait", result.longestWait, 2*distance, duration*3/4)
 			})
 		})
 	}
