@@ -25,7 +25,7 @@ import (
 // If ctx has ended, as it does on SIGTERM, Do still waits for the release for as long as healthy nodes need. Closing
 // the provider waits for slower ones.
 func Do(ctx context.Context, l Locker, fn func(ctx context.Context) error) error {
-	lease, err := l.Lock(ctx)
+	lease, err := wrap(l).Lock(ctx)
 	if err != nil {
 		return failure.WithMessage(errors.Join(err, ErrNotRun), err.Error())
 	}

@@ -36,6 +36,14 @@ func TestDoSaysWhyTheFunctionWasNotRun(t *testing.T) {
 	})
 }
 
+func TestDoRejectsANilLock(t *testing.T) {
+	for _, l := range []redlatch.Locker{nil, (*redlatch.Mutex)(nil)} {
+		err := redlatch.Do(t.Context(), l, nil)
+		want.ErrorIs(t, err, redlatch.ErrNotRun, redlatch.ErrInvalid)
+		want.ErrorContains(t, err, "the Locker is nil")
+	}
+}
+
 func TestDoReportsALossThatTheFunctionIgnores(t *testing.T) {
 	fake.Run(t, func(t *testing.T) {
 		node := fake.NewNode()
