@@ -5,10 +5,12 @@ import (
 	"errors"
 	"io/fs"
 	"maps"
+	"net"
 	"os"
 	"regexp"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -101,6 +103,31 @@ func TestShardingProxyIsDetected(t *testing.T) {
 		p := &prober{client: ring, key: t.Name()}
 		if got := p.distributesKeys(t.Context()); got != (shards > 1) {
 			t.Errorf("with %d shards, distributesKeys returned %v", shards, got)
+		}
+	}
+}
+
+// Only the first connection reaches the server that gets the probe's key, which is the hardest case.
+func TestLoadBalancerIsDetected(t *testing.T) {
+	addrs := redistest.Addrs(redistest.Start(t, 2, nil))
+	for servers := 1; servers <= 2; servers++ {
+		for range 10 { // the order of the connections in the pool varies
+			var dials atomic.Int64
+			client := redis.NewClient(&redis.Options{
+				Dialer: func(ctx context.Context, network, _ string) (net.Conn, error) {
+					addr := addrs[servers-1]
+					if dials.Add(1) == 1 {
+						addr = addrs[0]
+					}
+					return new(net.Dialer).DialContext(ctx, network, addr)
+				},
+			})
+
+			p := &prober{client: client, key: t.Name()}
+			if got := p.distributesKeys(t.Context()); got != (servers > 1) {
+				t.Errorf("with %d servers, distributesKeys returned %v", servers, got)
+			}
+			client.Close()
 		}
 	}
 }
