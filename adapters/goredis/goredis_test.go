@@ -220,6 +220,45 @@ func TestReplyFromTheWrongServerIsTemporaryAndReloadsTheSlotMap(t *testing.T) {
 	}
 }
 
+// A slotMapHook answers CLUSTER SLOTS in place of a server. It rejects CLUSTER SHARDS, as Redis 6 does.
+type slotMapHook func() []redis.ClusterSlot
+
+func (slotMapHook) DialHook(next redis.DialHook) redis.DialHook { return next }
+
+func (slotMapHook) ProcessPipelineHook(next redis.ProcessPipelineHook) redis.ProcessPipelineHook {
+	return next
+}
+
+func (h slotMapHook) ProcessHook(redis.ProcessHook) redis.ProcessHook {
+	return func(_ context.Context, cmd redis.Cmder) error {
+		slots, ok := cmd.(*redis.ClusterSlotsCmd)
+		if !ok {
+			return errors.New("ERR unknown command")
+		}
+		slots.SetVal(h())
+		return nil
+	}
+}
+
+func TestEmptySlotMapIsReloadedAFewTimes(t *testing.T) {
+	for _, tt := range []struct{ emptyMaps, wantLoads int32 }{{0, 1}, {3, 4}, {100, 10}} {
+		var loads atomic.Int32
+		hook := slotMapHook(func() []redis.ClusterSlot {
+			if loads.Add(1) <= tt.emptyMaps {
+				return nil
+			}
+			return []redis.ClusterSlot{{Start: 0, End: 16383, Nodes: []redis.ClusterNode{{Addr: unreachable}}}}
+		})
+		client := closeAfter(t, redis.NewClusterClient(&redis.ClusterOptions{Addrs: []string{unreachable}}))
+		client.OnNewNode(func(server *redis.Client) { server.AddHook(hook) })
+
+		goredis.ReloadSlotMap(goredis.New(client))
+		if got := loads.Load(); got != tt.wantLoads {
+			t.Errorf("with %d empty maps, there were %d loads, want %d", tt.emptyMaps, got, tt.wantLoads)
+		}
+	}
+}
+
 // A lineWriter passes on each line of a log.
 type lineWriter chan string
 

@@ -1,0 +1,4 @@
+package goredis
+
+// ReloadSlotMap is what Refresh runs in the background.
+var ReloadSlotMap = (*Scripter).reloadSlotMap
