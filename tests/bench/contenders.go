@@ -45,6 +45,8 @@ const (
 	bareGoRedisAgain   = "bare go-redis, again" // shows the noise
 	redlatchGoRedis    = "redlatch on go-redis"
 	redlatchTwoMethods = "redlatch, two-method adapter"
+	redlatchFixedTTL   = "redlatch, fixed TTL"
+	redlatchReadLock   = "redlatch read lock"
 	redsyncGoRedis     = "redsync on go-redis"
 	redsyncRedigo      = "redsync on redigo"
 	redislockGoRedis   = "redislock on go-redis"
@@ -70,17 +72,20 @@ var mutexContenders = []contender{
 var sharedContenders = []contender{
 	{bareSemaphore, connectBareSemaphore},
 	{"redlatch permit", connectRedlatch(clients.GoRedis, acquirePermit)},
-	{"redlatch read lock", connectRedlatch(clients.GoRedis, lockForReading)},
+	{redlatchReadLock, connectRedlatch(clients.GoRedis, lockForReading)},
 }
 
 // redlatchVariants are the ways of using a mutex on go-redis that make a difference when it is busy.
 var redlatchVariants = []contender{
-	{"redlatch, fixed TTL", connectRedlatch(clients.GoRedis, lockWithFixedTTL)},
+	{redlatchFixedTTL, connectRedlatch(clients.GoRedis, lockWithFixedTTL)},
 	{redlatchTwoMethods, connectTwoMethods(lockMutex)},
 	{"redlatch, two-method adapter, fixed TTL", connectTwoMethods(lockWithFixedTTL)},
 }
 
-var allContenders = slices.Concat(mutexContenders, redlatchVariants, sharedContenders)
+// writeLock is the rival of redlatchReadLock.
+var writeLock = contender{"redlatch write lock", connectRedlatch(clients.GoRedis, lockForWriting)}
+
+var allContenders = slices.Concat(mutexContenders, redlatchVariants, sharedContenders, []contender{writeLock})
 
 func (c contender) isPeer() bool {
 	return !strings.HasPrefix(c.name, "redlatch") && !strings.HasPrefix(c.name, "bare")
@@ -126,6 +131,10 @@ func lockWithFixedTTL(ctx context.Context, p *redlatch.Provider, name string) (l
 
 func lockForReading(ctx context.Context, p *redlatch.Provider, name string) (lease, error) {
 	return p.RWMutex(name).RLock(ctx)
+}
+
+func lockForWriting(ctx context.Context, p *redlatch.Provider, name string) (lease, error) {
+	return p.RWMutex(name).Lock(ctx)
 }
 
 func acquirePermit(ctx context.Context, p *redlatch.Provider, name string) (lease, error) {

@@ -103,9 +103,8 @@ func (l load) delayed(delay time.Duration) load {
 	return l
 }
 
-// runLoad runs j in each of the load's processes, and returns their reports.
-func runLoad[Report any](ctx context.Context, l load, j job) ([]Report, error) {
-	j.Addrs, j.Callers, j.Name = l.addrs, l.callers, l.sharedName
+// runLoad runs j in each of the load's processes, and each of the others in one more. It returns their reports.
+func runLoad[Report any](ctx context.Context, l load, j job, others ...job) ([]Report, error) {
 	if l.delay > 0 {
 		p, err := proxy.Start(l.addrs[0])
 		if err != nil {
@@ -113,11 +112,12 @@ func runLoad[Report any](ctx context.Context, l load, j job) ([]Report, error) {
 		}
 		defer p.Close()
 		p.Delay(l.delay)
-		j.Addrs = []string{p.Addr()}
+		l.addrs = []string{p.Addr()}
 	}
 
-	jobs := slices.Repeat([]job{j}, l.processes)
+	jobs := append(slices.Repeat([]job{j}, l.processes), others...)
 	for i := range jobs {
+		jobs[i].Addrs, jobs[i].Callers, jobs[i].Name = l.addrs, l.callers, l.sharedName
 		jobs[i].Process = i
 	}
 	return runWorkers[Report](ctx, jobs...)

@@ -1,5 +1,5 @@
 // Bench compares redlatch with other lock libraries and with the bare Redis clients. It needs Unix and
-// redis-server, and takes about 35 minutes. docs/benchmarks.md describes the method.
+// redis-server, and takes about 50 minutes. docs/benchmarks.md describes the method.
 //
 //	go run . -only latency,throughput   # print two sections
 //	go run . -write                     # regenerate the document's tables and the figure's data
@@ -36,6 +36,7 @@ var sections = []section{
 	{"persistence", (*bench).persistence},
 	{"handover", (*bench).handOver},
 	{"waiting", (*bench).waiting},
+	{"batch", (*bench).besideBatchJobs},
 	{"held", (*bench).heldLeases},
 	{"faults", (*bench).faults},
 }

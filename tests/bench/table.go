@@ -19,6 +19,8 @@ const (
 	medianGap           metric = "p50 gap µs"
 	medianWait          metric = "p50 wait ms"
 	tailWait            metric = "p99 wait ms"
+	failedRequests      metric = "failed requests"
+	batchGrants         metric = "grants to the batch job"
 	handOversPerSecond  metric = "hand-overs/s"
 	fewestGrants        metric = "fewest grants"
 	bytesPerLease       metric = "bytes per lease"
@@ -34,7 +36,7 @@ func (m metric) format(value float64) string {
 }
 
 func (m metric) higherIsBetter() bool {
-	return m == pairsPerSecond || m == handOversPerSecond || m == fewestGrants
+	return m == pairsPerSecond || m == handOversPerSecond || m == fewestGrants || m == batchGrants
 }
 
 // A column shows one metric from one experiment.

@@ -1,12 +1,15 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	cryptorand "crypto/rand"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"math/rand/v2"
 	"slices"
+	"sync"
 	"time"
 )
 
@@ -75,7 +78,73 @@ func (b *bench) measureWaits(ctx context.Context, contenders []contender, s sche
 	})
 }
 
-// served has the wait and the hold of each of a process's requests.
+// A batchLoad is one process that takes a lock in a loop, beside another that has short requests for it.
+type batchLoad struct {
+	contender   string // of the batch job, if that differs from the requests'
+	hold, pause time.Duration
+
+	requests, perSecond int
+	maxWait             time.Duration
+}
+
+func (b *bench) besideBatchJobs(ctx context.Context) string {
+	const hold, maxWait = 500 * time.Millisecond, 3 * time.Second
+	measure := func(title string, contenders []contender, l batchLoad) []column {
+		r := b.measureBesideBatch(ctx, contenders, l)
+		return []column{
+			{fmt.Sprintf("%s: failed of %s", title, withCommas(float64(l.requests))), r, failedRequests},
+			{"p50, ms", r, medianWait},
+			{"Job's grants", r, batchGrants},
+		}
+	}
+
+	mutexes := slices.Concat(contendersNamed(libraries...), contendersNamed(redlatchFixedTTL))
+	batch := batchLoad{hold: hold, requests: 400, perSecond: 20, maxWait: maxWait}
+	columns := measure("No pause", mutexes, batch)
+	batch.pause = hold
+	columns = append(columns, measure("With a pause", mutexes, batch)...)
+
+	readers := contendersNamed(redlatchReadLock)
+	importer := batchLoad{contender: writeLock.name, hold: time.Second, requests: 2000, perSecond: 200, maxWait: maxWait}
+	return comparisonTable(mutexes, "", columns...) + "\n" +
+		comparisonTable(readers, "", measure("Import", readers, importer)...)
+}
+
+func (b *bench) measureBesideBatch(ctx context.Context, contenders []contender, batch batchLoad) results {
+	s := schedule{Seed: 1, Requests: batch.requests, PerSecond: batch.perSecond, Processes: 1}
+	lastDeadline := slices.Max(s.arrivals(0)) + batch.maxWait
+
+	return b.inTurns(ctx, contenders, b.rounds, func(ctx context.Context, c contender) (sample, error) {
+		l := load{addrs: b.oneNode(), processes: 1, callers: 1, delay: networkDelay, sharedName: cryptorand.Text()}
+		requestsJob := job{Task: "serve", Contender: c.name, Hold: requestHold, Schedule: s, MaxWait: batch.maxWait}
+		batchJob := job{
+			Task: "contend", Contender: cmp.Or(batch.contender, c.name),
+			Hold: batch.hold, Pause: batch.pause, Duration: lastDeadline,
+		}
+		reports, err := runLoad[json.RawMessage](ctx, l, requestsJob, batchJob)
+		if err != nil {
+			return nil, err
+		}
+
+		var requests served
+		var batchHolds []hold
+		if err := errors.Join(json.Unmarshal(reports[0], &requests), json.Unmarshal(reports[1], &batchHolds)); err != nil {
+			return nil, err
+		}
+		for _, h := range requests.Holds { // one at a time, because readers may overlap each other
+			if _, err := mergeHolds([][]hold{batchHolds, {h}}); err != nil {
+				return nil, err
+			}
+		}
+		return sample{
+			failedRequests: float64(s.Requests - len(requests.Waits)),
+			medianWait:     milliseconds(quantile(requests.Waits, 0.5)),
+			batchGrants:    float64(len(batchHolds)),
+		}, nil
+	})
+}
+
+// served has the wait and the hold of each of a process's requests that got the lock.
 type served struct {
 	Waits []time.Duration
 	Holds []hold
@@ -89,19 +158,32 @@ func serveRequests(ctx context.Context, j job, lock lockFunc) error {
 	}
 
 	start, arrivals := time.Now(), j.Schedule.arrivals(j.Process)
-	result := served{make([]time.Duration, len(arrivals)), make([]hold, len(arrivals))}
+	var mu sync.Mutex
+	var result served
 	err := concurrently(len(arrivals), func(i int) error {
 		arrival := start.Add(arrivals[i])
 		time.Sleep(time.Until(arrival))
-		held, err := lock(ctx, j.Name)
-		if err != nil {
+
+		// A deadline would also end the hold, because rueidislock releases a lock when the context ends.
+		waiting, giveUp := context.WithCancel(ctx)
+		defer giveUp()
+		limit := time.AfterFunc(cmp.Or(j.MaxWait, maxTurnOverhead), giveUp)
+		held, err := lock(waiting, j.Name)
+		switch gaveUp := !limit.Stop(); {
+		case gaveUp && err == nil:
+			return held.Release(ctx)
+		case gaveUp:
+			return nil
+		case err != nil:
 			return err
 		}
-		result.Waits[i] = time.Since(arrival)
+		wait := time.Since(arrival)
 
-		result.Holds[i].Start = now()
+		holdStart := now()
 		time.Sleep(j.Hold)
-		result.Holds[i].End = now()
+		mu.Lock()
+		result.Waits, result.Holds = append(result.Waits, wait), append(result.Holds, hold{holdStart, now()})
+		mu.Unlock()
 		return held.Release(ctx)
 	})
 	if err != nil {
