@@ -12,7 +12,7 @@ import (
 // A Mutex is a lock with one holder at a time. Create it with [Provider.Mutex], and pass it to [Do] or call its
 // methods:
 //
-//   - [redlock.Mutex.Lock] waits for the lock, in the order of arrival, and returns a [Lease].
+//   - [redlock.Mutex.Lock] waits for its turn to hold the lock, and returns a [Lease].
 //   - [redlock.Mutex.TryLock] does not wait. If the lock is taken, its error wraps [ErrNotAcquired].
 //   - [redlock.Mutex.With] returns a copy with other [LockOptions].
 type Mutex = redlock.Mutex

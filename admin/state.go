@@ -13,7 +13,7 @@ type State struct {
 	Held bool `json:"held"`
 
 	Holders []Holder `json:"holders"`         // includes those without a quorum; sorted by Nodes, highest first
-	Waiters []Waiter `json:"waiters"`         // in order of arrival, except that Notified waiters come first
+	Waiters []Waiter `json:"waiters"`         // in the order of the queue, except that Notified waiters come first
 	Limit   int      `json:"limit,omitempty"` // a semaphore's limit, according to the client that acquired it last
 
 	Nodes int   `json:"nodes"` // how many nodes replied; at least a majority
