@@ -88,7 +88,7 @@ type batchLoad struct {
 }
 
 func (b *bench) besideBatchJobs(ctx context.Context) string {
-	const hold, maxWait = 500 * time.Millisecond, 3 * time.Second
+	const batchHold, maxWait = 500 * time.Millisecond, 3 * time.Second
 	measure := func(title string, contenders []contender, l batchLoad) []column {
 		r := b.measureBesideBatch(ctx, contenders, l)
 		return []column{
@@ -99,9 +99,9 @@ func (b *bench) besideBatchJobs(ctx context.Context) string {
 	}
 
 	mutexes := slices.Concat(contendersNamed(libraries...), contendersNamed(redlatchFixedTTL))
-	batch := batchLoad{hold: hold, requests: 400, perSecond: 20, maxWait: maxWait}
+	batch := batchLoad{hold: batchHold, requests: 400, perSecond: 20, maxWait: maxWait}
 	columns := measure("No pause", mutexes, batch)
-	batch.pause = hold
+	batch.pause = batchHold
 	columns = append(columns, measure("With a pause", mutexes, batch)...)
 
 	readers := contendersNamed(redlatchReadLock)

@@ -24,7 +24,7 @@ type job struct {
 	Duration    time.Duration
 	Hold, Pause time.Duration
 	Schedule    schedule
-	MaxWait     time.Duration // after which a scheduled request gives up; zero for no limit
+	MaxWait     time.Duration // after which a scheduled request gives up; zero for as long as a turn may take
 }
 
 // A task is the worker's side of a measurement. It prepares, calls waitForStart, and then sends its

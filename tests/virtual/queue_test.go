@@ -943,7 +943,7 @@ func TestReadersWhoseTurnIsInterruptedMakeFewCallsAndGoNext(t *testing.T) {
 
 		before := p.conns[0].calls(anyScript)
 		time.Sleep(seconds * time.Second)
-		wantBetween(w, "calls a second", (p.conns[0].calls(anyScript)-before)/seconds, 1, 29)
+		wantBetween(w, "calls a second", (p.conns[0].calls(anyScript)-before)/seconds, 1, tuning.MaxWaitersPerLock)
 		wantEqual(w, "queue entries", len(w.nodes[0].queue(reader)), tuning.MaxWaitersPerLock+1)
 
 		w.release(lease)
