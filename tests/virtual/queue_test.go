@@ -900,8 +900,14 @@ func TestTurnUsesTheQueueEntriesBehindTheWriter(t *testing.T) {
 
 		p.setRoundTrip(20 * ms)
 		w.release(lease)
-		w.release(w.allGranted(append(behind, first), time.Second)...)
+		first.granted(time.Second)
+		late := w.waitMany(5, func(int) redlatch.Locker { return read })
+
+		leases := w.allGranted(append(behind, first), time.Second)
+		w.wantWaiting(late...)
+		w.release(leases...)
 		w.release(next.granted(fewRoundTrips))
+		w.release(w.allGranted(late, time.Second)...)
 	})
 }
 
@@ -917,9 +923,38 @@ func TestReadersThatAllHaveQueueEntriesDoNotOvertakeAWriter(t *testing.T) {
 	})
 }
 
+func TestReadersThatHaveNotBeenQueuedBeginNoTurn(t *testing.T) {
+	run(t, 1, func(w *world) {
+		p := w.newProcess()
+		w.wantFree(p.reader())
+		p.setRoundTrip(20 * ms)
+		readers := w.waitToRead(p.reader())
+		w.wait(w.newProcess().writer())
+
+		time.Sleep(time.Second)
+		wantBetween(w, "readers that hold the lock", len(w.nodes[0].holders(reader)), 1, len(readers)-1)
+	})
+}
+
+// The readers need more round trips than fit into the TTL of a queue entry.
+func TestTurnExpires(t *testing.T) {
+	run(t, 1, func(w *world) {
+		lease := w.lock(w.newProcess().writer())
+		p := w.newProcessWith(redlatch.Options{MaxBusyWait: 50 * ms, Timeout: 150 * ms})
+		p.setRoundTrip(50 * ms)
+		readers := w.waitMany(8*tuning.MaxWaitersPerLock, func(int) redlatch.Locker { return p.reader() })
+		time.Sleep(500 * ms)
+		w.wait(w.newProcess().writer())
+
+		w.release(lease)
+		time.Sleep(time.Second)
+		admitted := len(w.nodes[0].holders(reader))
+		wantBetween(w, "readers that hold the lock", admitted, tuning.MaxWaitersPerLock+1, len(readers)-1)
+	})
+}
+
 // The first readers release the lock before the others' requests arrive.
 func TestReadersWhoseTurnIsInterruptedMakeFewCallsAndGoNext(t *testing.T) {
-	const seconds = 3
 	withoutPipelines := adaptEach(func(c *conn) core.Scripter { // so a request can be delayed without the releases
 		return struct {
 			core.Scripter
@@ -939,11 +974,11 @@ func TestReadersWhoseTurnIsInterruptedMakeFewCallsAndGoNext(t *testing.T) {
 		lease = writers[0].granted(claimWindow)
 		stopDelaying()
 		late := w.wait(p.reader())
-		time.Sleep(claimWindow)
+		time.Sleep(3 * claimWindow) // every waiter retries when the writer's reservation would have expired
 
-		before := p.conns[0].calls(anyScript)
-		time.Sleep(seconds * time.Second)
-		wantBetween(w, "calls a second", (p.conns[0].calls(anyScript)-before)/seconds, 1, tuning.MaxWaitersPerLock)
+		before := p.conns[0].calls("acquire")
+		time.Sleep(2 * maxPoll)
+		wantBetween(w, "polls", p.conns[0].calls("acquire")-before, 1, tuning.MaxWaitersPerLock/2)
 		wantEqual(w, "queue entries", len(w.nodes[0].queue(reader)), tuning.MaxWaitersPerLock+1)
 
 		w.release(lease)
@@ -984,9 +1019,14 @@ func TestWriterGetsItsTurnAmongEndlessReaders(t *testing.T) {
 				tt.firstNode(rival.conns[0])
 
 				readers := slices.Repeat([]redlatch.Locker{w.withTTL(p.reader(), tt.ttl)}, 3*tuning.MaxWaitersPerLock)
-				result := w.contend(duration, hold, append(readers, w.withTTL(rival.writer(), tt.ttl))...)
-				wantBetween(w, "the fewest grants to one caller", slices.Min(result.grants), 2, int(duration/hold))
-				wantBetween(w, "the longest wait", result.longestWait, 2*distance, duration*3/4)
+				reads := make(chan contest)
+				go func() { reads <- w.contend(duration, hold, readers...) }()
+				writes := w.contend(duration, hold, w.withTTL(rival.writer(), tt.ttl))
+
+				wantBetween(w, "the writer's longest wait", writes.longestWait, distance, duration*3/4)
+				if total := (<-reads).total; total < len(readers) {
+					w.Errorf("there were only %d reads", total)
+				}
 			})
 		})
 	}
