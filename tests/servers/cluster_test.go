@@ -68,8 +68,9 @@ func (c *cluster) awaitAgreement(t *testing.T) {
 			nodes := s.control.ClusterNodes(t.Context()).Val()
 			isConnected := strings.Count(nodes, " connected") == len(all)
 			knowsRoles := strings.Count(nodes, "slave ") == len(c.replicas)
+			knowsWhoseReplicas := !strings.Contains(nodes, "slave - ") // until then, it ignores their requests to fail over
 			isServing := strings.Contains(s.control.ClusterInfo(t.Context()).Val(), "cluster_state:ok")
-			return isConnected && knowsRoles && isServing
+			return isConnected && knowsRoles && knowsWhoseReplicas && isServing
 		})
 	}
 }
