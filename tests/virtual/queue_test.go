@@ -911,6 +911,23 @@ func TestTurnUsesTheQueueEntriesBehindTheWriter(t *testing.T) {
 	})
 }
 
+// A queue entry can only serve readers with its own TTL.
+func TestTurnAdmitsReadersWithDifferentTTLs(t *testing.T) {
+	runOn1And3(t, func(w *world) {
+		lease, p := w.lock(w.newProcess().writer()), w.newProcess()
+		first := w.wait(p.reader())
+		next := w.wait(w.newProcess().writer())
+		behind := w.waitMany(tuning.MaxWaitersPerLock+10, func(i int) redlatch.Locker {
+			return w.withTTL(p.reader(), time.Minute+time.Duration(i)*time.Second)
+		})
+
+		p.setRoundTrip(20 * ms)
+		w.release(lease)
+		w.release(w.allGranted(append(behind, first), time.Second)...)
+		w.release(next.granted(fewRoundTrips))
+	})
+}
+
 func TestReadersThatAllHaveQueueEntriesDoNotOvertakeAWriter(t *testing.T) {
 	runReaders(t, func(w *world, _ *process, read redlatch.Locker) {
 		lease := w.lock(w.newProcess().writer())
