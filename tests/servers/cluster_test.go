@@ -25,7 +25,14 @@ type cluster struct {
 // startCluster starts a cluster that considers a server dead after nodeTimeout.
 func startCluster(t *testing.T, nodeTimeout time.Duration) *cluster {
 	t.Helper()
-	config := &redistest.Config{Args: []string{"--cluster-node-timeout", fmt.Sprint(nodeTimeout.Milliseconds())}}
+	return startClusterOf(t, "", nodeTimeout)
+}
+
+// startClusterOf is like startCluster for the given image. An empty one selects the default.
+func startClusterOf(t *testing.T, image redistest.Image, nodeTimeout time.Duration) *cluster {
+	t.Helper()
+	args := []string{"--cluster-node-timeout", fmt.Sprint(nodeTimeout.Milliseconds())}
+	config := &redistest.Config{Image: image, Args: args}
 	c := &cluster{primaries: controlServers(t, redistest.StartCluster(t, config))}
 	c.awaitAgreement(t)
 	return c
@@ -34,8 +41,13 @@ func startCluster(t *testing.T, nodeTimeout time.Duration) *cluster {
 // startReplicatedCluster is like startCluster, and gives each primary a replica.
 func startReplicatedCluster(t *testing.T, nodeTimeout time.Duration) *cluster {
 	t.Helper()
-	c := startCluster(t, nodeTimeout)
-	c.replicas = startCluster(t, nodeTimeout).primaries // the simplest source of servers in cluster mode
+	return startReplicatedClusterOf(t, "", nodeTimeout)
+}
+
+func startReplicatedClusterOf(t *testing.T, image redistest.Image, nodeTimeout time.Duration) *cluster {
+	t.Helper()
+	c := startClusterOf(t, image, nodeTimeout)
+	c.replicas = startClusterOf(t, image, nodeTimeout).primaries // the simplest source of servers in cluster mode
 	for _, replica := range c.replicas {
 		replica.do(t, "CLUSTER", "RESET", "HARD")
 	}
