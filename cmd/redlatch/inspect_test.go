@@ -246,7 +246,7 @@ func TestRevokedLockStaysLockedUntilReleased(t *testing.T) {
 	check(t, err)
 
 	sh.run(`redlatch revoke job`).expect(64, "choose a holder", ":program")
-	sh.run(`redlatch revoke job --holder other`).expect(64, `"other" matches 0 holders`)
+	sh.run(`redlatch revoke job --holder other`).expect(64, `"other" no longer holds "job"`).without(":program")
 	sh.run(`redlatch revoke job --holder program`).expect(0, "stays locked until the holder releases it")
 	sh.run(`redlatch show job`).expect(0, "revoked from program, but not free yet")
 	sh.run(`redlatch ls`).expect(0, "revoked from program")
@@ -269,7 +269,8 @@ func TestRevokeNeedsUnambiguousHolder(t *testing.T) {
 	sh := newShell(t, 1)
 	sh.hold("--label web --read catalog")
 	sh.hold("--label web --read catalog")
-	r := sh.run(`redlatch revoke catalog --holder web`).expect(64, `"web" matches 2 holders`)
+	sh.hold("--label bystander --read catalog")
+	r := sh.run(`redlatch revoke catalog --holder web`).expect(64, `"web" matches 2 holders`).without("bystander")
 
 	words := strings.Fields(r.stderr)
 	id := words[len(words)-1]
