@@ -32,6 +32,27 @@ build() {
 	CGO_ENABLED=0 go build -trimpath -buildvcs=true -ldflags='-s -w -buildid=' -o "$1" .
 }
 
+# print_license NAME FOLDER fails if the folder has no license.
+print_license() {
+	printf '\n\n======== %s ========\n\n' "$1"
+	cat "$2"/LICENSE*
+	for notice in "$2"/{NOTICE,PATENTS}*; do
+		if [ -f "$notice" ]; then echo && cat "$notice"; fi
+	done
+}
+
+module_folder() { go list -m -f '{{.Dir}}' "$1"; }
+
+# print_licenses BINARY prints our license, and those of all other code in the binary.
+print_licenses() {
+	cat ../../LICENSE
+	# Some distributions move Go's license out of GOROOT. golang.org/x/sync has the same one.
+	print_license "The Go runtime and standard library" "$(module_folder golang.org/x/sync)"
+	go version -m "$1" | awk '$1 == "dep" && $2 !~ "^github.com/redlatch/" { print $2 }' | while read -r path; do
+		print_license "$path" "$(module_folder "$path")"
+	done
+}
+
 # The go command derives the version from the commit's tag, or makes up a pseudo-version.
 build "$tmp/redlatch"
 version=$(go version -m "$tmp/redlatch" | awk '$1 == "mod" && sub(/^v/, "", $3) { print $3 }')
@@ -46,7 +67,6 @@ gzip -9n "$share"/man/man1/*
 "$tmp/redlatch" completion bash >"$share/bash-completion/completions/redlatch"
 "$tmp/redlatch" completion zsh >"$share/zsh/vendor-completions/_redlatch"
 "$tmp/redlatch" completion fish >"$share/fish/vendor_completions.d/redlatch.fish"
-install -m 644 ../../LICENSE "$share/doc/redlatch/copyright"
 
 packages=()
 for platform in "${platforms[@]}"; do
@@ -54,6 +74,7 @@ for platform in "${platforms[@]}"; do
 	name=redlatch_${version}_${os}_$arch
 	rm -rf "${stage:?}/bin"
 	GOOS=$os GOARCH=$arch build "$stage/bin/"
+	print_licenses "$stage"/bin/redlatch* >"$share/doc/redlatch/copyright"
 	find "$stage" -exec touch -d "@$SOURCE_DATE_EPOCH" {} +
 
 	if [ "$os" = windows ]; then

@@ -1,8 +1,8 @@
 #!/usr/bin/env bash
 # Releases all the published modules under one version. It never pushes.
 #
-#   scripts/release.sh v0.1.0           # a dry run, in a temporary clone
-#   scripts/release.sh -apply v0.1.0    # also adds the commits and tags to this repository
+#   scripts/release.sh v0.1.0           # a dry run in a temporary clone, which also tries scripts/packages.sh
+#   scripts/release.sh -apply v0.1.0    # adds the commits and tags to this repository
 #
 # During development, the modules find each other through replace directives, which would break
 # "go get" and "go install". A release therefore has two commits. In the first, which is tagged, the
@@ -141,6 +141,9 @@ fetch_own_modules_from_here
 update_documents
 commit_release
 verify_release
+if ! $apply; then
+	scripts/packages.sh "$work/packages" || fail "cannot build the packages; see what scripts/packages.sh needs"
+fi
 git checkout --quiet --no-overlay "$start" -- '*go.mod' '*go.sum'
 git commit --quiet --message "Restore the replace directives after $version"
 
