@@ -28,6 +28,9 @@ type addressedNode struct{ *fake.Node }
 func (addressedNode) Addr() string { return "10.0.0.7:6379" }
 
 func TestErrorsOfLock(t *testing.T) {
+	const docs = "https://github.com/redlatch/redlatch/blob/main/docs/"
+	const procedure = "first stop every process and wait for its keys to expire, as in " +
+		docs + "procedures.md#change-a-shared-setting"
 	const (
 		node0    = "node 0 (10.0.0.7:6379): "
 		location = " script: 0123456789abcdef0123456789abcdef01234567, on @user_script:999."
@@ -72,7 +75,7 @@ func TestErrorsOfLock(t *testing.T) {
 		"wrong type": {
 			fake.Error("WRONGTYPE wrong kind"), time.Minute,
 			node0 + "WRONGTYPE wrong kind (another program or another kind of lock uses one of the keys " + keys +
-				"; to change the lock's name or Options.KeyPrefix, follow docs/procedures.md#change-a-shared-setting)",
+				"; to change the lock's name or Options.KeyPrefix, " + procedure + ")",
 			nil, observe.Outage,
 		},
 		"no password": {
@@ -84,13 +87,13 @@ func TestErrorsOfLock(t *testing.T) {
 		"denied": {
 			fake.Error("NOPERM denied" + location), time.Minute,
 			node0 + "NOPERM denied (the call needs the commands EVAL, EVALSHA and the keys " + keys +
-				"; see docs/running.md)",
+				"; see " + docs + "running.md#the-redis-user)",
 			nil, observe.Outage,
 		},
 		"lock in use with a different RestartGuard": {
 			fake.Error("GUARDMISMATCH in use"), time.Minute,
 			node0 + "invalid configuration: GUARDMISMATCH in use" +
-				" (to change it, follow docs/procedures.md#change-a-shared-setting)", []error{core.ErrInvalid}, observe.Invalid,
+				" (to change it, " + procedure + ")", []error{core.ErrInvalid}, observe.Invalid,
 		},
 	} {
 		fake.Subtest(t, name, func(t *testing.T) {

@@ -94,16 +94,15 @@ func TestLinksHaveTargets(t *testing.T) {
 
 // Error messages, comments and doctor name procedures by their anchors.
 func TestProceduresThatCodeNamesExist(t *testing.T) {
-	existing := anchors(readFile(t, repoRoot, "docs/procedures.md"))
-	reference := regexp.MustCompile(`docs/procedures\.md#([\w-]+)`)
+	reference := regexp.MustCompile(`(docs/[\w-]+\.md)#([\w-]+)`)
 	for _, dir := range []string{"admin", "adapters/*", "core", "core/internal/*", "cmd/redlatch/internal/*", "owned"} {
 		matches := reference.FindAllStringSubmatch(readPackage(t, dir), -1)
 		if len(matches) == 0 {
 			t.Errorf("%s names no procedure", dir)
 		}
 		for _, match := range matches {
-			if !slices.Contains(existing, match[1]) {
-				t.Errorf("%s: docs/procedures.md has no heading #%s", dir, match[1])
+			if page, anchor := match[1], match[2]; !slices.Contains(anchors(readFile(t, repoRoot, page)), anchor) {
+				t.Errorf("%s: %s has no heading #%s", dir, page, anchor)
 			}
 		}
 	}

@@ -29,7 +29,8 @@ the lock when the holder releases it or when it expires, so revoking does not
 create a second holder.
 
 With --now the lock is free at once. The next holder may then start while the
-revoked one is still working, so follow docs/procedures.md#free-a-stuck-lock.
+revoked one is still working, so first make sure that its process has exited:
+https://github.com/redlatch/redlatch/blob/main/docs/procedures.md#free-a-stuck-lock
 
 --holder is required. If you omit it, nothing is revoked, and the error lists
 the holders to choose from. The exit code is 1 if the lock has no holder.`

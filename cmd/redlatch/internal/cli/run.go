@@ -27,8 +27,9 @@ reader-writer lock is separate from the mutex with the same name, so --read and
 If the lock cannot be extended, because the nodes are down or redlatch was
 suspended or killed, a separate guardian process sends SIGTERM to the command
 and its descendants, and then SIGKILL before anyone else can acquire the lock.
-Processes that the command leaves running are terminated too. docs/cli.md lists
-the cases in which a process can escape this.
+Processes that the command leaves running are terminated too. A process can
+escape this in a few cases, for example if it was started by sudo:
+https://github.com/redlatch/redlatch/blob/main/docs/cli.md#the-command-does-not-outlive-its-lock
 
 The command's environment has REDLATCH_LOCK (the name), REDLATCH_TOKEN (the
 fencing token, or 0 for a reader) and REDLATCH_SLOT (the slot in a semaphore, or

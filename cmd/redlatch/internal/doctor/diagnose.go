@@ -18,13 +18,20 @@ const (
 	maxMemoryPercent     = 95
 	clusterSlots         = 16384
 
-	permissionsFix = "see docs/running.md for the permissions that locks need, and docs/errors.md for other errors"
+	repositoryURL = "https://github.com/redlatch/redlatch/blob/main/"
+
+	permissionsFix = "grant the user the rights in " + repositoryURL + "docs/running.md#the-redis-user" +
+		" or, for another kind of error, see " + repositoryURL + "docs/errors.md#when-lock-waits-for-the-nodes"
 
 	// A fix that moves the locks or restarts a server gives two holders unless it follows a procedure.
-	persistenceProcedure   = "docs/procedures.md#turn-on-persistence"
-	restartProcedure       = "docs/procedures.md#restart-the-servers"
-	nodesProcedure         = "docs/procedures.md#change-the-nodes"
-	sharedSettingProcedure = "docs/procedures.md#change-a-shared-setting"
+	persistenceProcedure = "turn on appendfsync always and appendonly without a restart, as in " +
+		repositoryURL + "docs/procedures.md#turn-on-persistence"
+	restartProcedure = "restart one server at a time, with persistence or a restart guard, as in " +
+		repositoryURL + "docs/procedures.md#restart-the-servers"
+	nodesProcedure = "add or remove one node at a time, and wait for older locks, as in " +
+		repositoryURL + "docs/procedures.md#change-the-nodes"
+	sharedSettingProcedure = "first stop every process and wait for its keys to expire, as in " +
+		repositoryURL + "docs/procedures.md#change-a-shared-setting"
 )
 
 var errUnexpectedReply = errors.New("unexpected reply")
@@ -144,7 +151,7 @@ func (d *diagnosis) checkIsolation() {
 	if d.isDuplicate {
 		d.report.isDuplicate = true
 		d.add(Error, fmt.Sprintf("same server as node %d", d.duplicateOf),
-			"list each server only once; if programs use this list, follow "+sharedSettingProcedure)
+			"list each server only once; if programs use this list, "+sharedSettingProcedure)
 	}
 	if d.scriptsInterleave {
 		d.add(Unsafe, "scripts are not atomic: other commands run in the middle of them",
@@ -152,12 +159,12 @@ func (d *diagnosis) checkIsolation() {
 	}
 	if d.distributesKeys {
 		d.add(Unsafe, "this is a proxy that spreads keys over several servers, and may move a held lock",
-			"list the servers behind the proxy as separate nodes; follow "+sharedSettingProcedure)
+			"list the servers behind the proxy as separate nodes; "+sharedSettingProcedure)
 	}
 	for field := range d.info {
 		if strings.HasPrefix(field, "crdt") {
 			d.add(Unsafe, "this is an Active-Active database, in which each region grants locks by itself",
-				"use a database with a single primary; follow "+sharedSettingProcedure)
+				"use a database with a single primary; "+sharedSettingProcedure)
 			break
 		}
 	}
@@ -176,7 +183,7 @@ func (d *diagnosis) checkSemaphores() {
 			names += fmt.Sprintf(" and %d more", n-maxListed)
 		}
 		d.add(Warning, "some client lists this node first, and so has its own permits for the semaphores "+names,
-			"list the nodes in the same order for all clients; follow "+sharedSettingProcedure)
+			"list the nodes in the same order for all clients; "+sharedSettingProcedure)
 	}
 }
 
@@ -197,13 +204,13 @@ func (d *diagnosis) checkTLS() {
 func (d *diagnosis) checkVersion() {
 	var major int
 	if _, err := fmt.Sscanf(d.report.Server, "redis %d.", &major); err == nil && major < minRedisMajorVersion {
-		d.add(Warning, d.report.Server+" is not supported", "upgrade to Redis 6.0 or later; follow "+restartProcedure)
+		d.add(Warning, d.report.Server+" is not supported", "upgrade to Redis 6.0 or later; "+restartProcedure)
 	}
 }
 
 func (d *diagnosis) checkPersistence() {
-	const fix = "follow " + persistenceProcedure + ", or " + sharedSettingProcedure +
-		" to give all clients a --restart-guard (Options.RestartGuard)"
+	const fix = persistenceProcedure +
+		" or, to give all clients a --restart-guard (Options.RestartGuard), " + sharedSettingProcedure
 
 	switch uptime := time.Duration(d.info.number("uptime_in_seconds")) * time.Second; {
 	case d.hasRestartGuard() && uptime <= d.opts.RestartGuard:
@@ -232,10 +239,10 @@ func (d *diagnosis) checkMemory() {
 	case policy != "" && policy != "noeviction":
 		d.add(Unsafe, fmt.Sprintf("maxmemory-policy is %s, so it may evict a held lock and grant it again", policy),
 			"set maxmemory-policy noeviction and save the configuration; if your data relies on eviction, "+
-				"follow "+nodesProcedure+" to give the locks a server of their own")
+				"give the locks a server of their own instead: "+nodesProcedure)
 	case 100*used/limit > maxMemoryPercent:
 		d.add(Warning, fmt.Sprintf("it uses %d%% of maxmemory, and a full server grants no locks", 100*used/limit),
-			"raise maxmemory, or follow "+nodesProcedure+" to give the locks a server of their own")
+			"raise maxmemory, or give the locks a server of their own: "+nodesProcedure)
 	}
 }
 
@@ -248,7 +255,7 @@ func (d *diagnosis) checkReplication() {
 			"add replicas, or lower --min-replicas (Options.MinReplicas)")
 	case replicas > required:
 		d.add(Warning, "a failover may promote a replica that lacks the latest locks, and would grant them again",
-			fmt.Sprintf("give all clients --min-replicas %d (Options.MinReplicas), or follow %s to use independent nodes",
+			fmt.Sprintf("give all clients --min-replicas %d (Options.MinReplicas), or use independent nodes: %s",
 				replicas, nodesProcedure))
 	}
 }
