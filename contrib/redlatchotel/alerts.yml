@@ -16,8 +16,8 @@ groups:
           ) > 0
 
       # New calls fail during an outage. Calls that were already waiting do not, so the second half looks for
-      # them: they are waiting for a lock whose holder has lost it. "for" is longer than the window, so that a
-      # failover does not page.
+      # them: they are waiting for a lock whose holder has lost it. "for" is twice the window, so that neither a
+      # failover nor two stray errors page. A minimum rate would hide the outage of a program that makes few calls.
       - alert: RedlatchOutage
         expr: |
           sum by (job, lock_type) (
@@ -29,7 +29,7 @@ groups:
             and on (job, instance) lock_client_nodes_down > 0
             unless on (lock_type, lock_name) lock_client_held > 0
           )
-        for: 3m
+        for: 4m
         labels:
           severity: page
         annotations:

@@ -60,6 +60,24 @@ var incidents = []struct {
 		},
 	},
 	{
+		name: "two stray errors",
+		start: func(s *service) {
+			s.failCallAfter(7 * time.Second) // Prometheus sees no increase in a series that has just appeared
+			s.failCallAfter(5 * time.Minute)
+			s.failCallAfter(2 * time.Minute)
+		},
+	},
+	{
+		name: "rare calls keep failing",
+		start: func(s *service) {
+			s.failCallAfter(7 * time.Second)
+			for range 4 {
+				s.failCallAfter(90 * time.Second)
+			}
+		},
+		want: []alert{{"RedlatchOutage", "mutex", "", 6 * time.Minute}},
+	},
+	{
 		name: "one order hangs and a call waits for it",
 		start: func(s *service) {
 			s.startHolding(s.mutex(0, "order/9"), troubleTime)
@@ -96,7 +114,7 @@ var incidents = []struct {
 		start: func(s *service) { s.failNodes(troubleTime, 0) },
 		want: []alert{
 			{"RedlatchSemaphoreNodeDown", "", "", 90 * time.Second},
-			{"RedlatchOutage", "semaphore", "", 5 * time.Minute},
+			{"RedlatchOutage", "semaphore", "", 6 * time.Minute},
 			{"RedlatchNodeDown", "", "", 6 * time.Minute},
 		},
 	},
@@ -109,7 +127,7 @@ var incidents = []struct {
 		name:  "a majority fails",
 		start: func(s *service) { s.failNodes(troubleTime, 1, 2) },
 		want: []alert{
-			{"RedlatchOutage", "mutex", "", 4*time.Minute + 30*time.Second},
+			{"RedlatchOutage", "mutex", "", 5*time.Minute + 30*time.Second},
 			{"RedlatchLeaseLost", "", "", time.Minute},
 			{"RedlatchNodeDown", "", "", 6 * time.Minute},
 		},
@@ -122,8 +140,8 @@ var incidents = []struct {
 			s.failNodes(troubleTime, 1, 2)
 		},
 		want: []alert{
-			{"RedlatchOutage", "rw", "", 4*time.Minute + 30*time.Second},
-			{"RedlatchOutage", "mutex", "", 4*time.Minute + 30*time.Second},
+			{"RedlatchOutage", "rw", "", 5*time.Minute + 30*time.Second},
+			{"RedlatchOutage", "mutex", "", 5*time.Minute + 30*time.Second},
 			{"RedlatchLeaseLost", "", "", time.Minute},
 			{"RedlatchNodeDown", "", "", 6 * time.Minute},
 		},

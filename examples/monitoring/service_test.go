@@ -2,6 +2,7 @@ package monitoring
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net/http"
 	"sync"
@@ -127,6 +128,15 @@ func (s *service) failNodes(d time.Duration, indexes ...int) {
 	for _, i := range indexes {
 		s.nodes[i].Fail(nil)
 		time.AfterFunc(d, s.nodes[i].Recover)
+	}
+}
+
+// failCallAfter pauses, and then lets a majority of the nodes fail for just one call.
+func (s *service) failCallAfter(pause time.Duration) {
+	time.Sleep(pause)
+	s.failNodes(time.Millisecond, 1, 2)
+	if _, err := s.mutex(0, "order/1").TryLock(s.ctx); !errors.As(err, new(*redlatch.NodeError)) {
+		s.t.Errorf("got the error %v, want a NodeError", err)
 	}
 }
 
