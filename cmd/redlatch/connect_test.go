@@ -160,9 +160,17 @@ func TestSentinel(t *testing.T) {
 	sh = sh.withNodes(fmt.Sprintf("redis+sentinel://%s?master_name=%s", sentinel.Addrs()[0], sentinel.Name()))
 	sh.exercise()
 
-	sh.run(`redlatch doctor`).expect(1, "a failover may promote a replica", "--min-replicas 2")
+	sh.run(`redlatch doctor`).expect(1, "a failover may promote a replica", "--min-replicas 2").without("not connected")
 	sh.run(`redlatch run --min-replicas 2 job -- true`).expect(0)
 	sh.run(`redlatch run --min-replicas 3 --timeout 4s -n job -- true`).expect(69, "NOREPLICAS")
+
+	redistest.Do(t, sentinel.Servers()[2].Kill)
+	sh.eventually(`redlatch doctor`, "a replica is not connected").expect(1, "connected_slaves is 1", "SENTINEL RESET")
+
+	// Neither a Sentinel that has forgotten the replica nor a dead one hides it.
+	forgetful := sentinel.Addrs()[1]
+	check(t, newClient(t, forgetful).Do(t.Context(), "SENTINEL", "RESET", sentinel.Name()).Err())
+	sh.withNodes(sh.nodes[0]+"&addr="+forgetful+"&addr="+deadAddr).run(`redlatch doctor`).expect(1, "not connected")
 }
 
 func TestCluster(t *testing.T) {

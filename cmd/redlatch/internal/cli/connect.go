@@ -33,6 +33,8 @@ type session struct {
 type node struct {
 	addr   string // the host, port and database, or the path of the socket
 	client redis.UniversalClient
+
+	sentinel *redis.FailoverOptions // nil unless the URL is Sentinel's
 }
 
 // withSession turns action into the RunE of a command.
@@ -99,12 +101,13 @@ func (a *app) newNode(u *url.URL) (node, error) {
 	scheme, topology, _ := strings.Cut(u.Scheme, "+")
 	u.Scheme = scheme
 
-	client, err := newClient(topology, u.String(), files, a.options.Timeout)
-	return node{addr: u.Host + u.Path, client: client}, err
+	n, err := openNode(topology, u.String(), files, a.options.Timeout)
+	n.addr = u.Host + u.Path
+	return n, err
 }
 
-// newClient returns a go-redis client that leaves retries to redlatch, and so reports a dead node at once.
-func newClient(topology, rawURL string, files tlsFiles, timeout time.Duration) (redis.UniversalClient, error) {
+// openNode returns a node whose go-redis client leaves retries to redlatch, and so reports a dead node at once.
+func openNode(topology, rawURL string, files tlsFiles, timeout time.Duration) (node, error) {
 	const (
 		dialOnce  = 1 // despite its name, DialerRetries counts the first attempt too
 		noRetries = -1
@@ -114,47 +117,47 @@ func newClient(topology, rawURL string, files tlsFiles, timeout time.Duration) (
 	case "":
 		opts, err := redis.ParseURL(rawURL)
 		if err != nil {
-			return nil, errInvalidURL
+			return node{}, errInvalidURL
 		}
 		opts.ContextTimeoutEnabled = true
 		opts.DialerRetries, opts.MaxRetries = dialOnce, noRetries
 		opts.DialTimeout, opts.ReadTimeout = timeout, timeout
 		if err := files.addTo(opts.TLSConfig); err != nil {
-			return nil, err
+			return node{}, err
 		}
-		return redis.NewClient(opts), nil
+		return node{client: redis.NewClient(opts)}, nil
 
 	case "sentinel":
 		opts, err := redis.ParseFailoverURL(rawURL)
 		if err != nil {
-			return nil, errInvalidURL
+			return node{}, errInvalidURL
 		}
 		if opts.MasterName == "" {
-			return nil, errors.New("a Sentinel URL needs the parameter master_name")
+			return node{}, errors.New("a Sentinel URL needs the parameter master_name")
 		}
 		opts.ContextTimeoutEnabled = true
 		opts.DialerRetries, opts.MaxRetries = dialOnce, noRetries
 		opts.DialTimeout, opts.ReadTimeout = timeout, timeout
 		if err := files.addTo(opts.TLSConfig); err != nil {
-			return nil, err
+			return node{}, err
 		}
-		return redis.NewFailoverClient(opts), nil
+		return node{client: redis.NewFailoverClient(opts), sentinel: opts}, nil
 
 	case "cluster":
 		opts, err := redis.ParseClusterURL(rawURL)
 		if err != nil {
-			return nil, errInvalidURL
+			return node{}, errInvalidURL
 		}
 		opts.ContextTimeoutEnabled = true
 		opts.DialerRetries, opts.MaxRetries = dialOnce, noRetries
 		opts.DialTimeout, opts.ReadTimeout = timeout, timeout
 		if err := files.addTo(opts.TLSConfig); err != nil {
-			return nil, err
+			return node{}, err
 		}
-		return redis.NewClusterClient(opts), nil
+		return node{client: redis.NewClusterClient(opts)}, nil
 
 	default:
-		return nil, errors.New("the URL's scheme has an unknown suffix; expected +sentinel or +cluster")
+		return node{}, errors.New("the URL's scheme has an unknown suffix; expected +sentinel or +cluster")
 	}
 }
 

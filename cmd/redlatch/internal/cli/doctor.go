@@ -50,7 +50,7 @@ func (a *app) doctorCommand() *cobra.Command {
 func (s *session) doctor(ctx context.Context) error {
 	var nodes []doctor.Node
 	for _, n := range s.nodes {
-		nodes = append(nodes, doctor.Node{Addr: n.addr, Client: n.client})
+		nodes = append(nodes, doctor.Node{Addr: n.addr, Client: n.client, Sentinel: n.sentinel})
 	}
 	reports, verdict := doctor.Examine(ctx, s.locks, nodes)
 	if ctx.Err() != nil {

@@ -65,6 +65,7 @@ func diagnose(f facts, opts redlatch.Options) Report {
 	d.checkVersion()
 	d.checkPersistence()
 	d.checkMemory()
+	d.checkKnownReplicas()
 	d.checkReplication()
 	d.checkCluster()
 	return d.report
@@ -243,6 +244,28 @@ func (d *diagnosis) checkMemory() {
 	case 100*used/limit > maxMemoryPercent:
 		d.add(Warning, fmt.Sprintf("it uses %d%% of maxmemory, and a full server grants no locks", 100*used/limit),
 			"raise maxmemory, or give the locks a server of their own: "+nodesProcedure)
+	}
+}
+
+// checkKnownReplicas looks for replicas that INFO omits because they are disconnected. It compares numbers, since
+// the primary may see a replica under another address.
+func (d *diagnosis) checkKnownReplicas() {
+	source, grant := "Sentinel", "grant +sentinel|replicas to the Sentinels' user"
+	forget := "run SENTINEL RESET with the primary's name on every Sentinel, 30 s apart"
+	if d.info["cluster_enabled"] == "1" {
+		source, grant = "the cluster", "grant +cluster|nodes to the user"
+		forget = "run CLUSTER FORGET with its ID from CLUSTER NODES on every other server, within a minute"
+	}
+
+	switch connected := int(d.info.number("connected_slaves")); {
+	case d.isReplica(): // checkReplication reports it
+	case d.knownReplicasErr != nil:
+		d.add(Unknown, "cannot look for disconnected replicas: "+d.knownReplicasErr.Error(), grant)
+	case connected < len(d.knownReplicas):
+		problem := fmt.Sprintf("a replica is not connected, and would grant held locks again if it were promoted: "+
+			"%s knows %q, but connected_slaves is %d", source, slices.Sorted(slices.Values(d.knownReplicas)), connected)
+		d.add(Warning, problem, "start or repair the one whose INFO replication does not show master_link_status:up; "+
+			"if it is gone for good, "+forget)
 	}
 }
 

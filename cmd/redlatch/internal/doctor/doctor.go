@@ -28,6 +28,8 @@ const namePrefix = "redlatch-doctor-"
 type Node struct {
 	Addr   string // for reports
 	Client redis.UniversalClient
+
+	Sentinel *redis.FailoverOptions // Client's options, if it finds its primary through Sentinel
 }
 
 // A Report describes one server. A node that is a Redis Cluster has one for each primary.
@@ -83,7 +85,7 @@ func Examine(ctx context.Context, locks *redlatch.Provider, nodes []Node) ([]Rep
 	for i, node := range nodes {
 		wg.Go(func() {
 			eachServer(ctx, node, opts.KeyPrefix+name, func(server Node, key string) {
-				p := &prober{client: server.Client, node: i, opts: opts, key: key}
+				p := &prober{client: server.Client, sentinel: server.Sentinel, node: i, opts: opts, key: key}
 				report := diagnose(p.probe(ctx), opts)
 				report.Node, report.Addr = i, server.Addr
 
@@ -124,7 +126,7 @@ func eachServer(ctx context.Context, node Node, key string, visit func(server No
 
 	err := cluster.ForEachMaster(ctx, func(ctx context.Context, primary *redis.Client) error {
 		if key, ok := keyOnShard(ctx, cluster, primary, key); ok {
-			visit(Node{primary.Options().Addr, primary}, key)
+			visit(Node{Addr: primary.Options().Addr, Client: primary}, key)
 		}
 		return nil
 	})

@@ -58,6 +58,12 @@ func TestDiagnose(t *testing.T) {
 		{name: "all replicas acknowledge", info: "connected_slaves:2", opts: redlatch.Options{MinReplicas: 2}},
 		{name: "some replicas acknowledge", info: "connected_slaves:2", opts: redlatch.Options{MinReplicas: 1},
 			level: Warning, problem: "failover"},
+		{name: "known replica is connected", info: "connected_slaves:1", opts: redlatch.Options{MinReplicas: 1},
+			facts: facts{knownReplicas: []string{"b:1"}}},
+		{name: "known replica is disconnected", facts: facts{knownReplicas: []string{"b:1"}},
+			level: Warning, problem: `knows ["b:1"], but connected_slaves is 0`},
+		{name: "list of replicas denied", facts: facts{knownReplicasErr: errors.New("NOPERM")},
+			level: Unknown, problem: "replicas: NOPERM"},
 		{name: "several primaries", info: "crdt_guid:8", level: Unsafe, problem: "Active-Active"},
 
 		{name: "CLUSTER INFO denied", info: "cluster_enabled:1", level: Unknown, problem: "CLUSTER INFO"},
@@ -83,6 +89,18 @@ func TestDiagnose(t *testing.T) {
 				t.Errorf("got %+v, want %q with %q", got, tt.level, tt.problem)
 			}
 		})
+	}
+}
+
+func TestOnlyAShardsOwnReplicasCount(t *testing.T) {
+	const members = `c 10.0.0.3:6379@16379,cache-3 slave,fail a 0 0 1 disconnected
+a 10.0.0.1:6379@16379 myself,master - 0 0 1 connected 0-8191
+b 10.0.0.2:6379@16379 master - 0 0 2 connected 8192-16383
+d 10.0.0.4:6379@16379 slave b 0 0 2 connected
+e 10.0.0.5:6379@16379 slave a 0 0 1 connected
+`
+	if got, want := parseOwnReplicas(members), []string{"10.0.0.3:6379", "10.0.0.5:6379"}; !slices.Equal(got, want) {
+		t.Errorf("got %q, want %q", got, want)
 	}
 }
 
