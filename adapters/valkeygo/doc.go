@@ -5,15 +5,20 @@
 //	locks, err := redlatch.New(&redlatch.Options{KeyPrefix: "lock:"}, adapter.New(client)) // adapter is this package
 //
 // The locks can share a client with the rest of the program. Standalone servers and Redis Cluster need no
-// particular options. For Sentinel, set the Dialer of the client's Sentinel option:
+// particular options. For Sentinel, set the client's Sentinel option like this:
 //
 //	valkey.SentinelOption{
 //		MasterSet: "main",
 //		Dialer:    net.Dialer{Timeout: time.Second, KeepAlive: time.Second},
+//
+//		TopologyRefreshInterval: 5 * time.Second, // needs valkey-go 1.0.77 or later
 //	}
 //
 // Without KeepAlive, the client never pings its Sentinel. If that hangs together with the primary, the client
 // misses the failover, and leases are lost. With it, the client recovers a few seconds after ConnWriteTimeout.
+//
+// Without TopologyRefreshInterval, the client can stay with the old primary until every replica follows the new
+// one. If a replica needs a full copy first, that can take long enough for leases to be lost.
 //
 // Scripts must reach the primary, which the adapter cannot check. Do not use a client with ReplicaOnly, or with
 // a SendToReplicas function that accepts commands that are not read-only. Nor may the program run SELECT on it: a

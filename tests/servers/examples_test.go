@@ -83,6 +83,8 @@ func dialRueidisExample(t testing.TB, e endpoint) core.Scripter {
 		opts.Sentinel = rueidis.SentinelOption{
 			MasterSet: e.PrimaryName,
 			Dialer:    net.Dialer{Timeout: time.Second, KeepAlive: time.Second},
+
+			TopologyRefreshInterval: 5 * time.Second,
 		}
 	}
 	c, err := rueidis.NewClient(opts)
@@ -100,6 +102,8 @@ func dialValkeyExample(t testing.TB, e endpoint) core.Scripter {
 		opts.Sentinel = valkey.SentinelOption{
 			MasterSet: e.PrimaryName,
 			Dialer:    net.Dialer{Timeout: time.Second, KeepAlive: time.Second},
+
+			TopologyRefreshInterval: 5 * time.Second,
 		}
 	}
 	c, err := valkey.NewClient(opts)
