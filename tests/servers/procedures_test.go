@@ -58,7 +58,11 @@ func TestProcedureFailOverWithSentinel(t *testing.T) {
 			s := startService(t, connectInTurn(t, exampleClients, opts, g.endpoint()))
 			old, sentinel := g.primary, g.sentinels[0]
 
-			g.setDownAfter(t, 10*time.Minute) // 1
+			for _, each := range g.sentinels { // 1
+				each.do(t, "SENTINEL", "SET", g.Name(), "down-after-milliseconds", 600000, "failover-timeout", 5000)
+			}
+			old.do(t, "CONFIG", "SET", "repl-ping-replica-period", 3600)
+
 			eventually(t, "Sentinel starts the failover", func() bool {
 				old.do(t, "CLIENT", "PAUSE", 600000, "WRITE")                                   // 2
 				g.awaitEqualOffsets(t)                                                          // 3
@@ -77,9 +81,18 @@ func TestProcedureFailOverWithSentinel(t *testing.T) {
 				promoted = sentinel.do(t, "SENTINEL", "GET-MASTER-ADDR-BY-NAME", g.Name()).([]any)
 				return promoted[1] != old.port()
 			})
-			old.do(t, "REPLICAOF", promoted[0], promoted[1]) // 6; it has no configuration file to rewrite
-			old.do(t, "CLIENT", "UNPAUSE")                   // 7
-			g.setDownAfter(t, waitLimit)                     // 8
+			old.do(t, "REPLICAOF", promoted[0], promoted[1]) // 6
+
+			old.do(t, "CONFIG", "SET", "repl-ping-replica-period", 10) // 7; it has no configuration file to rewrite
+			old.do(t, "CLIENT", "UNPAUSE")
+
+			for _, each := range g.sentinels { // 8
+				eventually(t, "the failover has ended", func() bool {
+					return !strings.Contains(fmt.Sprint(each.do(t, "SENTINEL", "MASTER", g.Name())), "failover_in_progress")
+				})
+				each.do(t, "SENTINEL", "SET", g.Name(),
+					"down-after-milliseconds", waitLimit.Milliseconds(), "failover-timeout", 3000)
+			}
 
 			g.awaitPromotion(t)
 			s.Finish(failingCalls)
@@ -110,9 +123,9 @@ func TestProcedureFailOverOnACluster(t *testing.T) {
 	s := startService(t, connectInTurn(t, clusterClients, nil, c.endpoint()))
 
 	for i, replica := range c.replicas {
-		replica.awaitReplicationFrom(t, c.primaries[i])                                                    // 1
-		replica.do(t, "CLUSTER", "FAILOVER")                                                               // 2
-		eventually(t, "the replica is a primary", func() bool { return replica.info("role") == "master" }) // 3
+		replica.awaitReplicationFrom(t, c.primaries[i])                                                    // 1 and 2
+		replica.do(t, "CLUSTER", "FAILOVER")                                                               // 3
+		eventually(t, "the replica is a primary", func() bool { return replica.info("role") == "master" }) // 4
 		c.awaitAgreement(t)
 	}
 	s.Finish(failingCalls)

@@ -1,6 +1,7 @@
 package virtual_test
 
 import (
+	"cmp"
 	"errors"
 	"slices"
 	"testing"
@@ -9,6 +10,8 @@ import (
 	"github.com/redlatch/redlatch"
 	"github.com/redlatch/redlatch/admin"
 	"github.com/redlatch/redlatch/core"
+	"github.com/redlatch/redlatch/internal/ids"
+	"github.com/redlatch/redlatch/owned"
 	"github.com/redlatch/redlatch/tests/checker"
 	"github.com/redlatch/redlatch/tests/service"
 	"github.com/redlatch/redlatch/tests/sim"
@@ -72,13 +75,68 @@ func (w *world) holdersOf(locks *redlatch.Provider, name string) []admin.Holder 
 	return state.Holders
 }
 
+// owners returns the holders that "redlatch ls" would show as owners.
+func (w *world) owners(locks *redlatch.Provider) []admin.Holder {
+	holders := slices.Concat(w.holdersOf(locks, service.Owned), w.holdersOf(locks, queuedJobLock))
+	return slices.DeleteFunc(holders, func(h admin.Holder) bool {
+		parts, _ := ids.Parse(h.ID)
+		return !h.HasQuorum || parts.Mode != "owned"
+	})
+}
+
+func (w *world) awaitNoOwner(with settings) {
+	command := w.connect(with)()
+	for len(w.owners(command)) > 0 {
+		time.Sleep(serviceStep)
+	}
+}
+
+const queuedJobLock = "deploy"
+
+// A queuedJob is a "redlatch lock --wait" behind a "redlatch run", so at first "redlatch ls" names no owner. Once the
+// job has the lock, it relies on it for the whole TTL.
+type queuedJob struct {
+	w        *world
+	ahead    *redlatch.Lease
+	acquired chan struct{} // closed when record has been set
+	record   owned.Record
+}
+
+func (w *world) queueJob(with settings, ttl time.Duration) *queuedJob {
+	j := &queuedJob{w: w, ahead: w.lock(w.connect(with)().Mutex(queuedJobLock)), acquired: make(chan struct{})}
+	lock := w.connect(with)().OwnedLock(queuedJobLock)
+	go func() {
+		defer close(j.acquired)
+		var err error
+		j.record, err = lock.Acquire(w.ctx, "queued", ttl, nil)
+		w.wantNoError(err)
+	}()
+	time.Sleep(fewRoundTrips)
+	return j
+}
+
+// finishCommands ends the "redlatch run", and waits until the job has acquired the lock.
+func (j *queuedJob) finishCommands() {
+	j.w.mustSucceed(j.ahead.Release(j.w.ctx))
+	<-j.acquired
+}
+
+// wantNoSecondOwner acquires the job's lock with new settings, and checks that the job no longer relies on it.
+func (j *queuedJob) wantNoSecondOwner(with settings) {
+	_, err := j.w.connect(with)().OwnedLock(queuedJobLock).Acquire(j.w.ctx, "next", service.TTL, nil)
+	j.w.mustSucceed(err)
+	if left := time.Until(j.record.ValidUntil); left > 0 {
+		j.w.Errorf("the lock has two owners: the queued job still has it for %v", left)
+	}
+}
+
 // waitForOlderLocks follows the section of that name.
 func (w *world) waitForOlderLocks(with settings) {
 	start, command := time.Now(), w.connect(with)() // 1
 	time.Sleep(longestLock)                         // 2
 
 	isOlder := func(h admin.Holder) bool { return h.Since.Before(start) }
-	for slices.ContainsFunc(w.holdersOf(command, service.Owned), isOlder) { // 3
+	for slices.ContainsFunc(w.owners(command), isOlder) { // 3
 		time.Sleep(serviceStep)
 	}
 }
@@ -133,18 +191,25 @@ func TestProcedureRestartWithAGuard(t *testing.T) {
 	}
 }
 
-// changeNodes adds or removes one node.
-func (w *world) changeNodes(s *service.Service, from, to settings) {
+// changeNodes adds or removes one node. The queued jobs get their locks during the deployment.
+func (w *world) changeNodes(s *service.Service, from, to settings, queued ...*queuedJob) {
 	w.awaitGuard(to) // 1
 
 	resumeOwned := s.Suspend(service.Owned) // 2
+	w.awaitNoOwner(from)
+
 	resumePermits := func() {}
 	if from.nodes[0] != to.nodes[0] {
 		resumePermits = s.Suspend(service.Permits) // 3
 	}
 
 	s.Deploy(w.connect(to)) // 4
-	resumeOwned()           // 5
+	for _, job := range queued {
+		job.finishCommands()
+	}
+	w.awaitNoOwner(from)
+
+	resumeOwned() // 5
 	resumePermits()
 	w.waitForOlderLocks(to) // 6
 }
@@ -183,6 +248,24 @@ func TestProcedureChangeTheNodes(t *testing.T) {
 	}
 }
 
+func TestProcedureChangeTheNodesWhileAJobIsQueued(t *testing.T) {
+	skipIfShort(t)
+	const ttl = 10 * time.Minute // outlasts both rounds, unless a step waits for it
+	for _, last := range []string{"abc", "b"} {
+		runNamed(t, last, 3, func(w *world) {
+			from, between, to := settings{nodes: "a"}, settings{nodes: "ab"}, settings{nodes: last}
+			s := w.startService(from)
+			s.AwaitProgress()
+			job := w.queueJob(from, ttl)
+
+			w.changeNodes(s, from, between, job)
+			w.changeNodes(s, between, to)
+			job.wantNoSecondOwner(to)
+			s.Finish(service.Interruptions{Unavailable: []string{service.Owned, service.Permits}, For: suspension + ttl})
+		})
+	}
+}
+
 func TestProcedureReplaceADeadNode(t *testing.T) {
 	skipIfShort(t)
 	run(t, 4, func(w *world) {
@@ -209,14 +292,17 @@ func TestProcedureChangeASharedSetting(t *testing.T) {
 		runNamed(t, name, 3, func(w *world) {
 			s := w.startService(tt.from)
 			s.AwaitProgress()
+			job := w.queueJob(tt.from, cmp.Or(tt.from.guard, longestLock+serviceStep))
 
 			w.awaitGuard(tt.to)                // 1
 			resume := s.Suspend(service.Owned) // 2
-			s.StopProcesses()                  // 3
+			w.awaitNoOwner(tt.from)
+			s.StopProcesses() // 3
+			job.finishCommands()
 
 			command := w.connect(tt.from)()
 			isHeld := func(name string) bool { return len(w.holdersOf(command, name)) > 0 }
-			for slices.ContainsFunc(service.All, isHeld) { // 4
+			for slices.ContainsFunc(service.All, isHeld) || isHeld(queuedJobLock) { // 4
 				time.Sleep(time.Second)
 			}
 			for tt.from.guard != tt.to.guard && slices.ContainsFunc(w.nodes, (*node).hasLockData) { // 5
@@ -225,6 +311,7 @@ func TestProcedureChangeASharedSetting(t *testing.T) {
 
 			s.StartProcesses(w.connect(tt.to)) // 6
 			resume()
+			job.wantNoSecondOwner(tt.to)
 			s.Finish(service.Interruptions{Unavailable: service.All, For: 2 * time.Minute})
 		})
 	}
@@ -286,18 +373,18 @@ func TestProcedureFreeAStuckLock(t *testing.T) {
 		s, command := w.startService(with), w.connect(with)()
 		time.Sleep(expiry + time.Second)
 
-		ids := map[string]string{}
+		holderIDs := map[string]string{}
 		for _, name := range service.All {
-			ids[name] = w.holdersOf(command, name)[0].ID // 1
+			holderIDs[name] = w.holdersOf(command, name)[0].ID // 1
 			wantEqual(w, "grants of "+name+" while its holder runs", s.Grants(name), 0)
 		}
 		stuck.kill() // 2
-		for name, id := range ids {
+		for name, id := range holderIDs {
 			w.wantNoError(admin.RevokeNow(w.ctx, service.Locker(command, name), id)) // 3
 		}
 
 		time.Sleep(serviceStep / 2)
-		for name := range ids {
+		for name := range holderIDs {
 			wantEqual(w, "grants of "+name, s.Grants(name), 1)
 		}
 		s.Finish(service.Interruptions{})
