@@ -167,10 +167,12 @@ func TestSentinel(t *testing.T) {
 	redistest.Do(t, sentinel.Servers()[2].Kill)
 	sh.eventually(`redlatch doctor`, "a replica is not connected").expect(1, "connected_slaves is 1", "SENTINEL RESET")
 
-	// Neither a Sentinel that has forgotten the replica nor a dead one hides it.
+	// Neither a Sentinel that has forgotten the replica nor a dead one hides it, wherever they are listed.
 	forgetful := sentinel.Addrs()[1]
 	check(t, newClient(t, forgetful).Do(t.Context(), "SENTINEL", "RESET", sentinel.Name()).Err())
-	sh.withNodes(sh.nodes[0]+"&addr="+forgetful+"&addr="+deadAddr).run(`redlatch doctor`).expect(1, "not connected")
+	url := fmt.Sprintf("redis+sentinel://%s?master_name=%s&addr=%s&addr=%[1]s&addr=%[4]s",
+		forgetful, sentinel.Name(), sentinel.Addrs()[0], deadAddr)
+	sh.withNodes(url).run(`redlatch doctor`).expect(1, "not connected")
 }
 
 func TestCluster(t *testing.T) {

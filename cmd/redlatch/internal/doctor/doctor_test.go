@@ -62,6 +62,10 @@ func TestDiagnose(t *testing.T) {
 			facts: facts{knownReplicas: []string{"b:1"}}},
 		{name: "known replica is disconnected", facts: facts{knownReplicas: []string{"b:1"}},
 			level: Warning, problem: `knows ["b:1"], but connected_slaves is 0`},
+		{name: "a shard's replica is disconnected", info: "cluster_enabled:1", level: Warning, problem: "the cluster knows",
+			facts: facts{knownReplicas: []string{"b:1"}, clusterInfo: parseFields("cluster_state:ok\ncluster_slots_ok:16384")}},
+		{name: "Sentinel still names a demoted primary", info: "role:slave", facts: facts{knownReplicas: []string{"b:1"}},
+			level: Error, problem: "this is a replica"},
 		{name: "list of replicas denied", facts: facts{knownReplicasErr: errors.New("NOPERM")},
 			level: Unknown, problem: "replicas: NOPERM"},
 		{name: "several primaries", info: "crdt_guid:8", level: Unsafe, problem: "Active-Active"},
@@ -92,15 +96,50 @@ func TestDiagnose(t *testing.T) {
 	}
 }
 
-func TestOnlyAShardsOwnReplicasCount(t *testing.T) {
-	const members = `c 10.0.0.3:6379@16379,cache-3 slave,fail a 0 0 1 disconnected
+// A shardClient poses as one of a cluster's two primaries.
+type shardClient struct {
+	*redis.Client
+	knownNodes string
+}
+
+func (shardClient) Info(context.Context, ...string) *redis.StringCmd {
+	return redis.NewStringResult("cluster_enabled:1", nil)
+}
+
+func (c shardClient) ClusterInfo(context.Context) *redis.StringCmd {
+	return redis.NewStringResult("cluster_size:2\ncluster_known_nodes:"+c.knownNodes, nil)
+}
+
+func (shardClient) ClusterNodes(context.Context) *redis.StringCmd {
+	return redis.NewStringResult(`c 10.0.0.3:6379@16379,cache-3 slave,fail a 0 0 1 disconnected
 a 10.0.0.1:6379@16379 myself,master - 0 0 1 connected 0-8191
 b 10.0.0.2:6379@16379 master - 0 0 2 connected 8192-16383
 d 10.0.0.4:6379@16379 slave b 0 0 2 connected
 e 10.0.0.5:6379@16379 slave a 0 0 1 connected
-`
-	if got, want := parseOwnReplicas(members), []string{"10.0.0.3:6379", "10.0.0.5:6379"}; !slices.Equal(got, want) {
-		t.Errorf("got %q, want %q", got, want)
+`, nil)
+}
+
+func TestOnlyAShardsOwnReplicasCount(t *testing.T) {
+	servers := redistest.Start(t, 1, nil)
+	redistest.NeedReal(t, servers)
+	client := redis.NewClient(&redis.Options{Addr: servers[0].Addr()})
+	defer client.Close()
+
+	for knownNodes, want := range map[string][]string{
+		"5": {"10.0.0.3:6379", "10.0.0.5:6379"},
+		"2": nil, // without replicas, CLUSTER NODES is not sent, so the user needs no right to it
+	} {
+		p := &prober{client: shardClient{client, knownNodes}, key: t.Name()}
+		if f := p.probe(t.Context()); f.scriptErr != nil || !slices.Equal(f.knownReplicas, want) {
+			t.Errorf("with %s nodes, got %q and the error %v, want %q", knownNodes, f.knownReplicas, f.scriptErr, want)
+		}
+	}
+}
+
+func TestFailingSentinelsAreNotMistakenForNoReplicas(t *testing.T) {
+	p := &prober{sentinel: &redis.FailoverOptions{SentinelAddrs: []string{"127.0.0.1:1"}, DialerRetries: 1}}
+	if _, err := p.findSentinelReplicas(t.Context()); err == nil {
+		t.Error("got no error, although no Sentinel has replied")
 	}
 }
 
