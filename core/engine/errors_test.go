@@ -29,7 +29,7 @@ func (addressedNode) Addr() string { return "10.0.0.7:6379" }
 
 func TestErrorsOfLock(t *testing.T) {
 	const docs = "https://github.com/redlatch/redlatch/blob/main/docs/"
-	const procedure = "first stop every process and wait for its keys to expire, as in " +
+	const procedure = "first stop every process that uses the locks, and let the locks' keys expire, as in " +
 		docs + "procedures.md#change-a-shared-setting"
 	const (
 		node0    = "node 0 (10.0.0.7:6379): "

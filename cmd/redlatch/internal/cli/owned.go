@@ -49,7 +49,8 @@ const unlockHelp = `Release an owned lock.
 
 With --force, it releases the lock whoever owns it. It still fails if a running
 process holds the mutex with that name; use revoke for that. The owner is not
-told, so stop its job first:
+told, so stop its job first. The lock may then pass to a waiter, from which
+--force would take it too, so prefer --owner, or follow these steps:
 https://github.com/redlatch/redlatch/blob/main/docs/procedures.md#free-a-stuck-lock
 
 Exit codes:

@@ -20,7 +20,8 @@ const (
 
 	repositoryURL = "https://github.com/redlatch/redlatch/blob/main/"
 
-	permissionsFix = "grant the user the rights in " + repositoryURL + "docs/running.md#the-redis-user" +
+	permissionsFix = "check the password, and that the user has the rights in " +
+		repositoryURL + "docs/running.md#the-redis-user" +
 		" or, for another kind of error, see " + repositoryURL + "docs/errors.md#when-lock-waits-for-the-nodes"
 
 	// A fix that moves the locks or restarts a server gives two holders unless it follows a procedure.
@@ -28,9 +29,9 @@ const (
 		repositoryURL + "docs/procedures.md#turn-on-persistence"
 	restartProcedure = "restart one server at a time, with persistence or a restart guard, as in " +
 		repositoryURL + "docs/procedures.md#restart-the-servers"
-	nodesProcedure = "add or remove one node at a time, and wait for older locks, as in " +
+	nodesProcedure = "pause owned locks and semaphores, and change one node at a time, following every step of " +
 		repositoryURL + "docs/procedures.md#change-the-nodes"
-	sharedSettingProcedure = "first stop every process and wait for its keys to expire, as in " +
+	sharedSettingProcedure = "first stop every process that uses the locks, and let the locks' keys expire, as in " +
 		repositoryURL + "docs/procedures.md#change-a-shared-setting"
 )
 
@@ -210,7 +211,7 @@ func (d *diagnosis) checkVersion() {
 }
 
 func (d *diagnosis) checkPersistence() {
-	const fix = persistenceProcedure +
+	const fix = "either " + persistenceProcedure +
 		" or, to give all clients a --restart-guard (Options.RestartGuard), " + sharedSettingProcedure
 
 	switch uptime := time.Duration(d.info.number("uptime_in_seconds")) * time.Second; {
