@@ -91,7 +91,7 @@ func TestProcedureFailOverWithSentinel(t *testing.T) {
 					return !strings.Contains(fmt.Sprint(each.do(t, "SENTINEL", "MASTER", g.Name())), "failover_in_progress")
 				})
 				each.do(t, "SENTINEL", "SET", g.Name(),
-					"down-after-milliseconds", waitLimit.Milliseconds(), "failover-timeout", 3000)
+					"down-after-milliseconds", waitLimit.Milliseconds(), "failover-timeout", 3000) // redistest's value
 			}
 
 			g.awaitPromotion(t)

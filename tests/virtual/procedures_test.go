@@ -115,8 +115,8 @@ func (w *world) queueJob(with settings, ttl time.Duration) *queuedJob {
 	return j
 }
 
-// finishCommands ends the "redlatch run", and waits until the job has acquired the lock.
-func (j *queuedJob) finishCommands() {
+// letAcquire ends the "redlatch run", and waits until the job has acquired the lock.
+func (j *queuedJob) letAcquire() {
 	j.w.mustSucceed(j.ahead.Release(j.w.ctx))
 	<-j.acquired
 }
@@ -205,7 +205,7 @@ func (w *world) changeNodes(s *service.Service, from, to settings, queued ...*qu
 
 	s.Deploy(w.connect(to)) // 4
 	for _, job := range queued {
-		job.finishCommands()
+		job.letAcquire()
 	}
 	w.awaitNoOwner(from)
 
@@ -298,7 +298,7 @@ func TestProcedureChangeASharedSetting(t *testing.T) {
 			resume := s.Suspend(service.Owned) // 2
 			w.awaitNoOwner(tt.from)
 			s.StopProcesses() // 3
-			job.finishCommands()
+			job.letAcquire()
 
 			command := w.connect(tt.from)()
 			isHeld := func(name string) bool { return len(w.holdersOf(command, name)) > 0 }
