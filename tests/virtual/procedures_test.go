@@ -261,7 +261,9 @@ func TestProcedureChangeTheNodesWhileAJobIsQueued(t *testing.T) {
 			w.changeNodes(s, from, between, job)
 			w.changeNodes(s, between, to)
 			job.wantNoSecondOwner(to)
-			s.Finish(service.Interruptions{Unavailable: []string{service.Owned, service.Permits}, For: suspension + ttl})
+
+			suspended := []string{service.Owned, service.Permits}
+			s.Finish(service.Interruptions{Unavailable: suspended, For: suspension + ttl})
 		})
 	}
 }

@@ -25,8 +25,8 @@ const (
 		" or, for another kind of error, see " + repositoryURL + "docs/errors.md#when-lock-waits-for-the-nodes"
 
 	// A fix that moves the locks or restarts a server gives two holders unless it follows a procedure.
-	persistenceProcedure = "turn on appendfsync always and appendonly without a restart, as in " +
-		repositoryURL + "docs/procedures.md#turn-on-persistence"
+	persistenceProcedure = "turn on appendfsync always and appendonly without a restart, " +
+		"and save the configuration, as in " + repositoryURL + "docs/procedures.md#turn-on-persistence"
 	restartProcedure = "restart one server at a time, with persistence or a restart guard, as in " +
 		repositoryURL + "docs/procedures.md#restart-the-servers"
 	nodesProcedure = "pause owned locks and semaphores, and change one node at a time, following every step of " +
