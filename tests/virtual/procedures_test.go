@@ -182,6 +182,10 @@ func TestProcedureRestartWithAGuard(t *testing.T) {
 				stopped = longestLock - guard // the minimum hold time is longer than the guard
 			}
 			for _, n := range w.nodes {
+				// The procedure warns that a lock is at risk if only a bare majority has granted it.
+				if !n.lacksOwner() && slices.ContainsFunc(w.nodes, (*node).lacksOwner) {
+					interrupted = append(interrupted, service.Owned)
+				}
 				n.restartAfter(stopped, sim.KeepNone) // 2
 				w.awaitGuard(with)                    // 3
 				w.waitForOlderLocks(with)             // 4
@@ -190,6 +194,8 @@ func TestProcedureRestartWithAGuard(t *testing.T) {
 		})
 	}
 }
+
+func (n *node) lacksOwner() bool { return len(n.list("KEYS", "*:redlatch:owner")) == 0 }
 
 // changeNodes adds or removes one node. The queued jobs get their locks during the deployment.
 func (w *world) changeNodes(s *service.Service, from, to settings, queued ...*queuedJob) {
