@@ -26,7 +26,13 @@ echo $$ $PPID started
 exec sleep 120
 `
 
-func TestCommandDoesNotOutliveItsLock(t *testing.T) {
+func TestCommandDoesNotOutliveItsLock(t *testing.T) { testNothingOutlivesTheLock(t, "./stubborn") }
+
+func TestLeftoversDoNotOutliveTheLock(t *testing.T) {
+	testNothingOutlivesTheLock(t, "./leave ./stubborn")
+}
+
+func testNothingOutlivesTheLock(t *testing.T, command string) {
 	t.Parallel()
 	type victim struct {
 		*process
@@ -50,12 +56,16 @@ func TestCommandDoesNotOutliveItsLock(t *testing.T) {
 		{"the node hangs", func(v victim) { v.network.Delay(time.Hour) }, 76, "not extended"},
 		{"the lock is revoked", func(v victim) { v.sh.run(`redlatch revoke job --holder victim`) }, 76, "revoked"},
 	} {
+		if tt.name == "the job is suspended" && command != "./stubborn" {
+			continue // only the command suspends redlatch along with itself
+		}
 		t.Run(tt.name, func(t *testing.T) {
 			sh := newShell(t, 1)
 			sh.writeFile("stubborn", stubbornScript)
+			sh.writeFile("leave", leaveScript)
 			v := victim{sh: sh, network: startProxy(t, sh.nodes[0])}
 			v.process = sh.withNodes(v.network.Addr()).
-				start(`redlatch run --label victim --expiry 6s --timeout 3s job -- ./stubborn`)
+				start(`redlatch run --label victim --expiry 6s --timeout 3s --linger 15s job -- ` + command)
 			v.await("started")
 			_, err := fmt.Sscan(v.stdout.String(), &v.commandPID, &v.guardianPID)
 			check(t, err)
@@ -104,7 +114,7 @@ func TestTokensRiseUnderRandomFaults(t *testing.T) {
 	for range workers {
 		wg.Go(func() {
 			for faults.Load() < minFaults && !t.Failed() {
-				p := sh.start(`redlatch run -q --expiry $1 job -- ./writer`, expiry.String())
+				p := sh.start(`redlatch run -q --linger 50ms --expiry $1 job -- ./writer`, expiry.String())
 				poll(func() bool { return p.hasEnded() || p.stdout.String() != "" || rand.N(200) == 0 })
 				time.Sleep(rand.N(150 * time.Millisecond))
 
@@ -122,7 +132,7 @@ func TestTokensRiseUnderRandomFaults(t *testing.T) {
 		})
 	}
 	wg.Wait()
-	sh.run(`redlatch run job -- ./writer`).expect(0)
+	sh.run(`redlatch run --linger 1s job -- ./writer`).expect(0)
 
 	content, err := os.ReadFile(filepath.Join(sh.dir, "tokens"))
 	check(t, err)
@@ -139,7 +149,7 @@ func TestTokensRiseUnderRandomFaults(t *testing.T) {
 
 func TestLeftoverProcessesAreKilledBeforeRelease(t *testing.T) {
 	sh := newShell(t, 1)
-	const script = `redlatch run --kill-after 200ms $1 job -- sh -c '
+	const script = `redlatch run --linger 2s --kill-after 200ms $1 job -- sh -c '
 		trap "" TERM; exec 9>resource; flock 9; setsid sleep 120 >/dev/null 2>&1 & echo $! >pid'`
 
 	sh.run(script).expect(0, "terminating the processes that the command left running")
@@ -202,7 +212,7 @@ func TestRunAsFirstProcessOfContainer(t *testing.T) {
 	if r := sh.run(unshare + "true"); r.code != 0 {
 		t.Skipf("cannot create a PID namespace: %s", r.output())
 	}
-	sh.run(unshare+`redlatch run job -- sh -c 'sleep 120 & kill -INT $$'`).expect(130, "left running")
+	sh.run(unshare+`redlatch run --linger 0 job -- sh -c 'sleep 120 & kill -INT $$'`).expect(130, "left running")
 }
 
 func TestRunReapsInheritedChildren(t *testing.T) {

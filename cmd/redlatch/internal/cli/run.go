@@ -27,8 +27,8 @@ reader-writer lock is separate from the mutex with the same name, so --read and
 If the lock cannot be extended, because the nodes are down or redlatch was
 suspended or killed, a separate guardian process sends SIGTERM to the command
 and its descendants, and then SIGKILL before anyone else can acquire the lock.
-Processes that the command leaves running are terminated too. A process can
-escape this in a few cases, for example if it was started by sudo:
+Processes that the command leaves running are terminated too, after --linger.
+Work can escape this, for example if it was started by sudo, ssh or docker:
 https://github.com/redlatch/redlatch/blob/main/docs/cli.md#the-command-does-not-outlive-its-lock
 
 The command's environment has REDLATCH_LOCK (the name), REDLATCH_TOKEN (the
@@ -37,7 +37,7 @@ fencing token, or 0 for a reader) and REDLATCH_SLOT (the slot in a semaphore, or
 
     69   the nodes were unavailable, so the command did not run
     75   another client holds the lock, so the command did not run
-    76   the lock was lost, or the command was terminated by --hold-at-most
+    76   the lock was lost, or --hold-at-most or --linger cut the work short
     126  the command cannot be executed
     127  the command was not found`
 
@@ -45,7 +45,10 @@ const runExamples = `  redlatch run -n report -- ./report.sh   # skip it if it i
   redlatch run -w 30s deploy -- make      # wait for up to 30 seconds
   redlatch run -c 3 scan -- ./scan.sh     # at most three at a time`
 
-const defaultKillAfter = 5 * time.Second
+const (
+	defaultKillAfter = 5 * time.Second
+	defaultLinger    = 5 * time.Second
+)
 
 // A job is a command that is to run under a lock.
 type job struct {
@@ -62,7 +65,7 @@ type job struct {
 	conflictExitCode int
 
 	holdAtLeast, holdAtMost time.Duration
-	killAfter               time.Duration
+	killAfter, linger       time.Duration
 	leaveRunning            bool
 	askSignalName           string
 	askSignal               os.Signal // nil if requests to release are ignored
@@ -105,7 +108,10 @@ func (a *app) runCommand() *cobra.Command {
 	flags.Var(newDuration(&j.holdAtMost, 0), "hold-at-most", "terminate the command after this long")
 	flags.Var(newDuration(&j.killAfter, 0), "kill-after",
 		"the time from SIGTERM to SIGKILL (default 5s, or a third of --expiry if that is less)")
-	flags.BoolVar(&j.leaveRunning, "leave-running", false, "do not terminate processes that outlive the command")
+	flags.Var(newDuration(&j.linger, defaultLinger), "linger",
+		"how long processes that outlive the command have to finish, under the lock")
+	flags.BoolVar(&j.leaveRunning, "leave-running", false,
+		"spare processes that outlive the command; only daemons, if a signal has killed it")
 	flags.StringVar(&j.askSignalName, "ask-signal", "",
 		"`signal`, such as TERM, that the command gets when someone runs redlatch ask")
 
@@ -196,6 +202,7 @@ func (a *app) run(ctx context.Context, j *job) error {
 		Command:      j.command,
 		KillAfter:    j.killAfter,
 		PollInterval: expiry / 100,
+		Linger:       j.linger,
 		LeaveRunning: j.leaveRunning,
 	}, commandEnvironment(j.name, request))
 	if err != nil {
@@ -281,6 +288,10 @@ func (j *job) outcome(result guardian.Result, err error) error {
 		return signalError{syscall.SIGINT}
 	case result.ExitCode != 0:
 		return exitWith(result.ExitCode)
+	case result.Unfinished != "":
+		return exitErrorf(exitLost, "lock %q: the command exited with code 0, but left processes running that had to be "+
+			"terminated: %s; have the command wait for them or stop them, raise --linger (%v), "+
+			"or pass --leave-running if they need no lock", j.name, result.Unfinished, j.linger)
 	default:
 		return nil
 	}

@@ -7,7 +7,7 @@
 // holder for that, and has its own process group, so a signal to the shell's job does not reach it.
 //
 // holder.go is the holder's side, and supervisor.go the guardian's. jobcontrol.go makes the command behave in
-// a shell as if it had been started directly.
+// a shell as if it had been started directly, and leftovers.go deals with the processes that outlive it.
 package guardian
 
 import (
@@ -33,18 +33,26 @@ type Config struct {
 	// PollInterval is how often the holder checks whether the deadline has moved.
 	PollInterval time.Duration
 
-	// LeaveRunning spares the processes that are still running when the command exits by itself.
+	// Linger is how long the processes that the command leaves running have to finish, before they get SIGTERM.
+	Linger time.Duration
+
+	// LeaveRunning spares the processes that are still running when the command exits by itself. If a signal
+	// has killed the command, it spares only daemons.
 	LeaveRunning bool
 }
 
 // A Result says how a command ended.
 type Result struct {
 	ExitCode int            // as a shell reports it: 128 plus Signal, if that is set
-	Signal   syscall.Signal // the signal that killed the command, or 0
+	Signal   syscall.Signal // the signal that killed the command or interrupted the wait for its leftovers, or 0
 
-	// Terminated reports that the guardian stopped the command, or never started it, because the deadline
+	// Terminated reports that the guardian stopped the command's work, or never started it, because the deadline
 	// was close or the holder told it to.
 	Terminated bool
+
+	// Unfinished names the processes, other than daemons, that outlived the command and had to be terminated. It is
+	// empty if there were none.
+	Unfinished string
 
 	GuardianDied bool   // the guardian died, so the holder killed the command; the status is the guardian's
 	StartError   string // why the command could not be started, if it could not

@@ -16,6 +16,12 @@ import (
 type process struct {
 	pid, group int
 	name       string
+	isDaemon   bool // it is not in the session in which the command started
+}
+
+// asksToStop reports whether sig is a request to stop. SIGHUP is not, since it makes many servers reload.
+func asksToStop(sig syscall.Signal) bool {
+	return sig == syscall.SIGTERM || sig == syscall.SIGINT || sig == syscall.SIGQUIT
 }
 
 // A childEvent says that a child process has exited, stopped or continued.

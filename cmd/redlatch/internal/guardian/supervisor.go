@@ -80,6 +80,8 @@ type supervisor struct {
 	terminated bool               // see Result.Terminated
 	killAt     time.Time          // when SIGKILL follows the SIGTERM that was sent; zero if none was
 	unkillable bool               // a signal was refused because the process belongs to another user
+	gotSIGTERM []process          // the processes to which SIGTERM was last forwarded
+	leftovers  leftovers
 }
 
 // send ignores errors, since the guardian carries on without the holder.
@@ -111,7 +113,10 @@ func (s *supervisor) run() Result {
 		s.job.restoreTerminal()
 	}
 	result := resultOf(s.status)
-	result.Terminated = s.terminated
+	if result.ExitCode == 0 && s.leftovers.interruptedBy != 0 {
+		result = killedBy(s.leftovers.interruptedBy)
+	}
+	result.Terminated, result.Unfinished = s.terminated, s.leftovers.unfinished
 	return result
 }
 
@@ -149,31 +154,27 @@ func (s *supervisor) supervise() {
 				s.handleHolderDeath()
 			}
 		case event, ok := <-children:
-			if !ok {
-				s.killRemainingGroup()
+			switch {
+			case !ok && canListDescendants:
 				return
-			}
-			if event.pid == s.commandPID && !s.exited {
+			case !ok:
+				children = nil // on this system, orphans do not become the guardian's children
+			case event.pid == s.commandPID && !s.exited:
 				s.handleCommandEvent(event)
+			case event.pid == s.leftovers.witness.pid:
+				s.handleWitnessEvent(event)
 			}
 		case <-timer.C:
 		}
 
-		if s.exited && !s.mustStopDescendants() {
+		// Waiting until no child is left is more reliable than a search, but is not always possible.
+		mustSearch := children == nil || s.leftovers.maySpare
+		if mustSearch && s.leftoversAreGone() {
 			return
 		}
+		s.dismissWitnessIfAlone()
 		s.enforceDeadline()
 		timer.Reset(s.timeToNextCheck())
-	}
-}
-
-func (s *supervisor) mustStopDescendants() bool { return s.terminated || !s.LeaveRunning }
-
-// killRemainingGroup is for systems on which orphans are not the guardian's children, so that it cannot wait
-// for them. They get no grace period.
-func (s *supervisor) killRemainingGroup() {
-	if !canListDescendants {
-		s.killAll()
 	}
 }
 
@@ -183,14 +184,16 @@ func (s *supervisor) handleRequest(r request) {
 		s.deadline = *r.Deadline
 	case r.Signal != 0 && !s.exited:
 		s.forward(r.Signal)
-	case r.Stop && s.isRunningNormally():
+	case asksToStop(r.Signal):
+		s.interruptLeftovers(r.Signal)
+	case r.Stop && !s.isStopping():
 		s.terminate()
 	}
 }
 
 func (s *supervisor) handleHolderDeath() {
 	s.requests = nil
-	if !s.exited {
+	if !s.exited || s.isLingering() {
 		s.log.printf("redlatch was killed; the command will be terminated before the lock expires in %v",
 			s.deadline.remaining().Round(time.Millisecond))
 	}
@@ -203,7 +206,7 @@ func (s *supervisor) handleCommandEvent(event childEvent) {
 		s.job.commandExited()
 		if !s.terminated {
 			s.logFatalSignal()
-			s.stopLeftovers()
+			s.awaitLeftovers()
 		}
 	case event.status.Stopped():
 		s.job.commandStopped(event.status.StopSignal())
@@ -212,7 +215,8 @@ func (s *supervisor) handleCommandEvent(event childEvent) {
 	}
 }
 
-func (s *supervisor) isRunningNormally() bool { return !s.exited && !s.terminated }
+// isStopping reports whether the guardian has begun to terminate the command or its leftovers.
+func (s *supervisor) isStopping() bool { return s.terminated || !s.killAt.IsZero() }
 
 func (s *supervisor) killMargin() time.Duration { return min(s.KillAfter/2, maxKillMargin) }
 
@@ -230,16 +234,21 @@ func (s *supervisor) enforceDeadline() {
 	case s.timeToKill() <= 0:
 		s.terminated = s.terminated || !s.exited
 		s.killAll()
-	case remaining <= s.KillAfter && s.isRunningNormally():
+	case remaining <= s.KillAfter && !s.isStopping():
 		s.log.printf("not extended, and expires in %v; terminating the command", remaining.Round(time.Millisecond))
 		s.terminate()
+	case s.isLingering() && time.Until(s.leftovers.stopAt) <= 0:
+		s.stopLeftovers()
 	}
 }
 
 func (s *supervisor) timeToNextCheck() time.Duration {
 	next := s.timeToKill()
-	if s.isRunningNormally() {
+	if !s.isStopping() {
 		next = s.deadline.remaining() - s.KillAfter
+	}
+	if s.isLingering() {
+		next = min(next, time.Until(s.leftovers.stopAt))
 	}
 
 	switch {
@@ -252,37 +261,22 @@ func (s *supervisor) timeToNextCheck() time.Duration {
 	}
 }
 
+// terminate stops the command's work, because the lock cannot be kept.
 func (s *supervisor) terminate() {
-	s.terminated = true
-	s.startGracePeriod()
-}
-
-// startGracePeriod asks every process to exit, and schedules SIGKILL for those that do not.
-func (s *supervisor) startGracePeriod() {
-	s.killAt = time.Now().Add(s.KillAfter)
-	processes := descendants(s.commandPID)
-	s.signal(syscall.SIGTERM, processes)
-	s.signal(syscall.SIGCONT, processes) // a stopped process cannot handle SIGTERM
-}
-
-// stopLeftovers terminates the processes that the command has left running.
-func (s *supervisor) stopLeftovers() {
-	leftovers := descendants(s.commandPID)
-	if len(leftovers) == 0 || !s.mustStopDescendants() {
+	if s.exited {
+		s.stopLeftovers()
+		s.terminated = s.leftovers.unfinished != ""
 		return
 	}
+	s.terminated = true
+	s.startGracePeriod(s.guarded())
+}
 
-	const maxListed = 5
-	var names []string
-	for _, p := range leftovers[:min(len(leftovers), maxListed)] {
-		names = append(names, fmt.Sprintf("%d %q", p.pid, p.name))
-	}
-	if len(leftovers) > maxListed {
-		names = append(names, "...")
-	}
-	s.log.printf("terminating the processes that the command left running (see --leave-running): %s",
-		strings.Join(names, ", "))
-	s.startGracePeriod()
+// startGracePeriod asks the processes to exit, and schedules SIGKILL for all that remain.
+func (s *supervisor) startGracePeriod(processes []process) {
+	s.killAt = time.Now().Add(s.KillAfter)
+	s.signal(syscall.SIGTERM, processes)
+	s.signal(syscall.SIGCONT, s.guarded()) // a stopped process cannot handle SIGTERM
 }
 
 // logFatalSignal reports the signal that killed the command, as a shell would, unless it is a routine one.
@@ -299,18 +293,32 @@ func (s *supervisor) logFatalSignal() {
 	}
 }
 
-// forward sends sig to the processes in the command's group, as a shell would.
+// forward sends a request to stop to the command's whole group, since a shell would not pass it on to its current
+// step. Any other signal has a meaning only for the command, and would kill its subprocesses.
 func (s *supervisor) forward(sig syscall.Signal) {
 	inOtherGroup := func(p process) bool { return p.group != s.job.commandGroup }
 	group := slices.DeleteFunc(descendants(s.commandPID), inOtherGroup)
 
-	s.signal(sig, group)
+	if asksToStop(sig) {
+		s.signal(sig, group)
+	} else {
+		s.signal(sig, []process{{pid: s.commandPID, name: s.Command[0]}})
+	}
+	if sig == syscall.SIGTERM {
+		s.gotSIGTERM = group
+	}
 	if s.job.holderStopped { // something has continued the holder, but not the command
 		s.signal(syscall.SIGCONT, group)
 	}
 }
 
-func (s *supervisor) killAll() { s.signal(syscall.SIGKILL, descendants(s.commandPID)) }
+func (s *supervisor) killAll() {
+	processes := s.guarded()
+	if s.exited {
+		s.leftovers.recordUnfinished(processes)
+	}
+	s.signal(syscall.SIGKILL, processes)
+}
 
 func (s *supervisor) signal(sig syscall.Signal, processes []process) {
 	for _, p := range processes {

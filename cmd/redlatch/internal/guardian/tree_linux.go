@@ -30,7 +30,7 @@ func descendants(commandPID int) []process {
 		if err != nil || commandPID == 0 {
 			return nil
 		}
-		return []process{{commandPID, group, "the command"}}
+		return []process{{pid: commandPID, group: group, name: "the command"}}
 	}
 
 	childrenOf := listedChildren
@@ -79,7 +79,7 @@ func scanAllProcesses() func(pid int) []process {
 // readStat parses a file of the form "12 (any name) S 11 10 ...", which proc_pid_stat(5) describes. It returns
 // false if the process has exited.
 func readStat(path string) (p process, parent int, ok bool) {
-	const stateField, parentField, groupField, threadsField = 0, 1, 2, 17 // counted from after the name
+	const stateField, parentField, groupField, sessionField, threadsField = 0, 1, 2, 3, 17 // counted from after the name
 
 	content, _ := os.ReadFile(path)
 	pid, rest, _ := strings.Cut(string(content), " (")
@@ -98,5 +98,8 @@ func readStat(path string) (p process, parent int, ok bool) {
 	p.pid, _ = strconv.Atoi(pid)
 	p.group, _ = strconv.Atoi(fields[groupField])
 	parent, _ = strconv.Atoi(fields[parentField])
+
+	ownSession, _ := unix.Getsid(0)
+	p.isDaemon = fields[sessionField] != strconv.Itoa(ownSession)
 	return p, parent, true
 }

@@ -1,0 +1,139 @@
+package main
+
+import (
+	"strings"
+	"syscall"
+	"testing"
+)
+
+// leaveScript exits with 0, and leaves its arguments running in a process substitution. They start once the guardian
+// has reaped the script and started its witness.
+const leaveScript = `#!/bin/bash
+has_witness() { grep -qs "(cat) . $PPID " /proc/[0-9]*/stat; }
+exec 3<&0
+: >(until has_witness; do sleep 0.02; done; exec "$@" <&3)
+`
+
+// stepScript prints the signals that it gets, and runs until the file "finish" exists. It has no subprocesses.
+const stepScript = `#!/bin/bash
+for sig in TERM INT QUIT HUP USR1 USR2; do trap "echo step got $sig" $sig; done
+echo ready
+until [ -e finish ] || [ $SECONDS -gt 120 ]; do read -t 0.05; done
+echo finished
+`
+
+func TestLeftoversFinishUnderTheLock(t *testing.T) {
+	sh := newShell(t, 1)
+	sh.writeFile("leave", leaveScript)
+	sh.writeFile("step", stepScript)
+	sh.run(`redlatch run job -- ./leave echo finished`).expect(0, "finished")
+
+	p := sh.start(`redlatch run --linger 1h job -- ./leave ./step`)
+	p.await("ready")
+	p.signal(syscall.SIGHUP) // it is for the command, which is gone
+	sh.run(`redlatch run -n job -- true`).expect(75)
+	sh.writeFile("finish", "")
+	p.wait().expect(0, "finished").without("step got", "terminating")
+}
+
+func TestTerminatedLeftoverIsNoSuccess(t *testing.T) {
+	sh := newShell(t, 1)
+	const script = `redlatch run -q $1 job -- sh -c '
+		$0 sleep 120 & until grep -q sleep /proc/$!/comm; do :; done; exit $1' $2 $3`
+
+	sh.run(script, "--linger 100ms", "env", "0").expect(76, `"sleep"; have the command wait`, "--linger (100ms)")
+	sh.run(script, "--linger 0", "env", "3").expect(3, `"sleep"`)
+	sh.run(script, "--linger 0", "setsid", "0").expect(0, `"sleep"`)
+	sh.run(script, "--linger 1h --hold-at-most 3s", "env", "0").expect(76, "--hold-at-most")
+}
+
+func TestSignalDuringWaitForLeftoversIsNoSuccess(t *testing.T) {
+	// The leftover's own exit code does not show that it was interrupted.
+	const work = `#!/bin/bash
+		trap 'exit 0' INT TERM; echo ready; while :; do sleep 0.05; done`
+	const run = `redlatch run --linger 1h job -- ./leave ./work`
+	sh := newShell(t, 1)
+	sh.writeFile("leave", leaveScript)
+	sh.writeFile("work", work)
+
+	p := sh.start(run)
+	p.await("ready")
+	p.signal(syscall.SIGTERM)
+	p.wait().expect(143)
+
+	term := sh.interactive(run)
+	term.await("ready")
+	term.interrupt()
+
+	sh.run(`redlatch run --linger 1h job -- ./leave sh -c 'kill -TERM 0'`).expect(143)
+	sh.run(`redlatch run --linger 3s job -- ./leave sh -c 'kill -STOP 0'`).expect(76)
+}
+
+func TestLeaveRunningSparesOnlyDaemonsOfAKilledCommand(t *testing.T) {
+	sh := newShell(t, 1)
+	sh.writeFile("step", stepScript)
+	p := sh.start(`redlatch run --leave-running --linger 100ms --kill-after 100ms job -- sh -c '
+		setsid sh -c "exec 9>daemon; flock 9; echo \$\$ >pid; exec sleep 120" >/dev/null 2>&1 &
+		until [ -s pid ]; do sleep 0.02; done
+		flock resource ./step; echo next'`)
+	p.await("ready")
+	successor := sh.start(`redlatch run job -- flock --nonblock resource echo alone`)
+	successor.await("waiting")
+
+	p.signal(syscall.SIGTERM)
+	successor.wait().expect(0, "alone")
+	p.wait().expect(143)
+	sh.run(`flock --nonblock daemon true`).expect(1)
+	sh.run(`kill -KILL $(cat pid)`).expect(0)
+
+	sh.run(`redlatch run --leave-running job -- sh -c 'sleep 120 >/dev/null 2>&1 & echo $! >pid'`).expectSilence(0)
+	sh.run(`kill -KILL $(cat pid)`).expect(0)
+}
+
+func TestOnlyRequestsToStopReachTheCurrentStep(t *testing.T) {
+	t.Parallel()
+	for name, tt := range map[string]struct {
+		signal      syscall.Signal
+		reachesStep bool
+	}{
+		"TERM": {syscall.SIGTERM, true},
+		"INT":  {syscall.SIGINT, true},
+		"QUIT": {syscall.SIGQUIT, true},
+		"HUP":  {syscall.SIGHUP, false},
+		"USR1": {syscall.SIGUSR1, false},
+		"USR2": {syscall.SIGUSR2, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			sh := newShell(t, 1)
+			sh.writeFile("step", stepScript)
+
+			// The step is in the background so that the trap runs at once. There, and under nohup, signals are ignored.
+			p := sh.start(`env --default-signal redlatch run job -- bash -c '
+				trap "echo script got $0" $0; env --default-signal ./step <&0 & until wait; do :; done' $1`, name)
+			p.await("ready")
+			p.signal(tt.signal)
+			p.await("script got " + name)
+			if tt.reachesStep {
+				p.await("step got " + name)
+			}
+
+			sh.writeFile("finish", "")
+			if r := p.wait().expect(0, "finished"); !tt.reachesStep {
+				r.without("step got")
+			}
+		})
+	}
+}
+
+func TestCurrentStepGetsOneSIGTERM(t *testing.T) {
+	sh := newShell(t, 1)
+	sh.writeFile("step", stepScript)
+	p := sh.start(`redlatch run --linger 500ms --kill-after 2s job -- sh -c './step; echo next'`)
+	p.await("ready")
+	p.signal(syscall.SIGTERM)
+
+	r := p.wait().expect(143, "left running")
+	if got := strings.Count(r.stdout, "step got TERM"); got != 1 {
+		t.Errorf("the step got SIGTERM %d times, want once", got)
+	}
+}
