@@ -66,7 +66,7 @@ var (
 )
 
 // A NodeError is the failure of one node. If several nodes fail, [errors.As] finds the first, and the
-// message describes them all.
+// message describes them all. Several calls may return the same NodeError, so it must not be modified.
 type NodeError struct {
 	Node int    // the node's index in the order passed to the constructor
 	Addr string // the node's address, or "" if it is unknown

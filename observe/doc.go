@@ -15,9 +15,12 @@
 // sees its end. Closing the provider waits for the observer, for at most Options.Timeout.
 package observe
 
+import "slices"
+
 // Combine returns an observer that passes each event to all of the given observers, in order. It
 // skips nil observers. If one panics, the others still receive the event.
 func Combine(observers ...func(Event)) func(Event) {
+	observers = slices.Clone(observers)
 	return func(e Event) {
 		// Deferred calls run even if an earlier one panics, and in reverse order.
 		for i := len(observers) - 1; i >= 0; i-- {

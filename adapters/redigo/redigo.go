@@ -32,7 +32,9 @@ var _ interface {
 func New(pool *redis.Pool) *Scripter { return &Scripter{pool: pool} }
 
 // NewAt is like [New], and uses addr in errors and events. A pool does not reveal where it connects to.
-func NewAt(pool *redis.Pool, addr string) *Scripter { return &Scripter{pool: pool, addr: addr} }
+func NewAt(pool *redis.Pool, addr string) *Scripter {
+	return &Scripter{pool: pool, addr: strings.Clone(addr)}
+}
 
 // EvalSha implements [core.Scripter].
 func (s *Scripter) EvalSha(ctx context.Context, sha1 string, keys, args []string) (any, error) {
