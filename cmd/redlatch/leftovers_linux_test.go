@@ -41,16 +41,17 @@ func TestTerminatedLeftoverIsNoSuccess(t *testing.T) {
 	const script = `redlatch run -q $1 job -- sh -c '
 		$0 sleep 120 & until grep -q sleep /proc/$!/comm; do :; done; exit $1' $2 $3`
 
-	sh.run(script, "--linger 100ms", "env", "0").expect(76, `"sleep"; have the command wait`, "--linger (100ms)")
+	sh.run(script, "--linger 100ms", "env", "0").expect(76, `"sleep"; raise --linger (100ms)`)
 	sh.run(script, "--linger 0", "env", "3").expect(3, `"sleep"`)
 	sh.run(script, "--linger 0", "setsid", "0").expect(0, `"sleep"`)
 	sh.run(script, "--linger 1h --hold-at-most 3s", "env", "0").expect(76, "--hold-at-most")
+	sh.run(script, "--linger 1h --hold-at-most 5s", "setsid", "0").expect(0, `"sleep"`)
 }
 
 func TestSignalDuringWaitForLeftoversIsNoSuccess(t *testing.T) {
 	// The leftover's own exit code does not show that it was interrupted.
 	const work = `#!/bin/bash
-		trap 'exit 0' INT TERM; echo ready; while :; do sleep 0.05; done`
+		trap 'echo cleaning up; exit 0' INT TERM; echo ready; while :; do sleep 0.05; done`
 	const run = `redlatch run --linger 1h job -- ./leave ./work`
 	sh := newShell(t, 1)
 	sh.writeFile("leave", leaveScript)
@@ -59,13 +60,14 @@ func TestSignalDuringWaitForLeftoversIsNoSuccess(t *testing.T) {
 	p := sh.start(run)
 	p.await("ready")
 	p.signal(syscall.SIGTERM)
-	p.wait().expect(143)
+	p.wait().expect(143, "cleaning up")
 
 	term := sh.interactive(run)
 	term.await("ready")
 	term.interrupt()
 
-	sh.run(`redlatch run --linger 1h job -- ./leave sh -c 'kill -TERM 0'`).expect(143)
+	sh.run(`PATH=$1 redlatch run --linger 1h job -- /usr/bin/env PATH="$PATH" ./leave sh -c 'kill -TERM 0'`, binDir).
+		expect(143) // although cat is not in redlatch's PATH
 	sh.run(`redlatch run --linger 3s job -- ./leave sh -c 'kill -STOP 0'`).expect(76)
 }
 
@@ -86,7 +88,21 @@ func TestLeaveRunningSparesOnlyDaemonsOfAKilledCommand(t *testing.T) {
 	sh.run(`flock --nonblock daemon true`).expect(1)
 	sh.run(`kill -KILL $(cat pid)`).expect(0)
 
-	sh.run(`redlatch run --leave-running job -- sh -c 'sleep 120 >/dev/null 2>&1 & echo $! >pid'`).expectSilence(0)
+}
+
+func TestLeaveRunningDependsOnHowTheCommandEnds(t *testing.T) {
+	sh := newShell(t, 1)
+	const script = `redlatch run --leave-running --linger 0 --kill-after 100ms $1 job -- sh -c '
+		exec 9>resource; flock 9; trap "" TERM; sleep 120 >/dev/null 2>&1 & echo $! >pid; trap - TERM; eval "$0"' "$2"`
+
+	sh.run(script, "", "exit 143").expect(143, "left running")
+	sh.run(`flock --nonblock resource true`).expect(0)
+
+	sh.run(script, "--hold-at-most 3s", `trap "exit 0" TERM; wait`).expect(76)
+	sh.run(`flock --nonblock resource true`).expect(0)
+
+	sh.run(script, "", "exit 255").expectSilence(255)
+	sh.run(`flock --nonblock resource true`).expect(1)
 	sh.run(`kill -KILL $(cat pid)`).expect(0)
 }
 

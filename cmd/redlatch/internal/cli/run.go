@@ -111,7 +111,7 @@ func (a *app) runCommand() *cobra.Command {
 	flags.Var(newDuration(&j.linger, defaultLinger), "linger",
 		"how long processes that outlive the command have to finish, under the lock")
 	flags.BoolVar(&j.leaveRunning, "leave-running", false,
-		"spare processes that outlive the command; only daemons, if a signal has killed it")
+		"do not terminate processes that outlive the command, unless a signal has killed it")
 	flags.StringVar(&j.askSignalName, "ask-signal", "",
 		"`signal`, such as TERM, that the command gets when someone runs redlatch ask")
 
@@ -290,7 +290,7 @@ func (j *job) outcome(result guardian.Result, err error) error {
 		return exitWith(result.ExitCode)
 	case result.Unfinished != "":
 		return exitErrorf(exitLost, "lock %q: the command exited with code 0, but left processes running that had to be "+
-			"terminated: %s; have the command wait for them or stop them, raise --linger (%v), "+
+			"terminated: %s; raise --linger (%v) if they need more time, have the command stop them if they never end, "+
 			"or pass --leave-running if they need no lock", j.name, result.Unfinished, j.linger)
 	default:
 		return nil

@@ -20,7 +20,7 @@ import (
 // cuts them short, the result must not be a success.
 type leftovers struct {
 	found    bool      // there were some when the command exited
-	maySpare bool      // Config.LeaveRunning applies, because the guardian did not terminate the command
+	maySpare bool      // Config.LeaveRunning is set, and the command has exited without being terminated
 	stopAt   time.Time // when Config.Linger is over
 	witness  witness
 
@@ -44,7 +44,7 @@ func (s *supervisor) isLingering() bool { return s.exited && !s.isStopping() }
 
 // guarded returns the processes that must not outlive the lock.
 func (s *supervisor) guarded() []process {
-	if s.leftovers.maySpare && !s.status.Signaled() {
+	if s.leftovers.maySpare && !endedBySignal(s.status) {
 		return nil
 	}
 	return slices.DeleteFunc(descendants(s.commandPID), func(p process) bool {
@@ -81,7 +81,10 @@ func (s *supervisor) stopLeftovers() {
 	}
 
 	// Many programs take a second SIGTERM as a request to skip their cleanup.
-	s.startGracePeriod(slices.DeleteFunc(processes, func(p process) bool { return slices.Contains(s.gotSIGTERM, p) }))
+	gotSIGTERM := func(p process) bool {
+		return slices.ContainsFunc(s.gotSIGTERM, func(other process) bool { return other.pid == p.pid })
+	}
+	s.startGracePeriod(slices.DeleteFunc(processes, gotSIGTERM))
 }
 
 // recordUnfinished records that the processes are being terminated. Daemons do not count as work, since programs such
@@ -116,9 +119,13 @@ type witness struct {
 // startWitness returns the zero witness if it fails. That usually means that the group is empty, so that a signal to it
 // would harm nothing.
 func startWitness(group int) witness {
-	signal.Ignore(syscall.SIGTSTP, syscall.SIGTTIN) // Start would block if the terminal stopped the new process
+	// The new process inherits this from the guardian. Start would block if the terminal stopped it.
+	signal.Ignore(syscall.SIGTSTP, syscall.SIGTTIN)
 
 	cmd := exec.Command("cat")
+	if cmd.Err != nil { // the job has an unusual PATH
+		cmd = exec.Command("/bin/cat")
+	}
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Pgid: group}
 	stdin, err := cmd.StdinPipe()
 	if err != nil || cmd.Start() != nil {

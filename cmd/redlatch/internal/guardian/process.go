@@ -5,6 +5,7 @@ package guardian
 import (
 	"os"
 	"os/signal"
+	"slices"
 	"strings"
 	"syscall"
 	"time"
@@ -57,6 +58,13 @@ func resultOf(status syscall.WaitStatus) Result {
 		return killedBy(status.Signal())
 	}
 	return Result{ExitCode: status.ExitStatus()}
+}
+
+// endedBySignal reports whether a signal has killed a process, or has made it exit with 128 plus the signal's number,
+// as traps and wrappers do.
+func endedBySignal(status syscall.WaitStatus) bool {
+	var reported os.Signal = syscall.Signal(status.ExitStatus() - 128)
+	return status.Signaled() || slices.Contains(TerminationSignals, reported)
 }
 
 func killedBy(sig syscall.Signal) Result { return Result{ExitCode: 128 + int(sig), Signal: sig} }

@@ -265,7 +265,7 @@ func (s *supervisor) timeToNextCheck() time.Duration {
 func (s *supervisor) terminate() {
 	if s.exited {
 		s.stopLeftovers()
-		s.terminated = s.leftovers.unfinished != ""
+		s.terminated = s.leftovers.unfinished != "" // if only daemons were left, the work is complete
 		return
 	}
 	s.terminated = true
