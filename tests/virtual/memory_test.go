@@ -234,6 +234,15 @@ func TestCallerMayReuseItsMemory(t *testing.T) {
 			w.wantQueuedCalls(p, "renew", false)
 		},
 
+		"Renew, timed out": func(w *world, p *process) {
+			w.own(w.newProcess(), "alice", 10*time.Second)
+			w.congestSlowNode(p)
+			p.conns[0].inject("renew", always, delayRequest(slowRoundTrip))
+			_, err := p.owned().Renew(w.withTimeout(slowRoundTrip/2), "alice", time.Minute)
+			wantEqual(w, "the call timed out", errors.Is(err, context.DeadlineExceeded), true)
+			w.wantQueuedCalls(p, "renew", false)
+		},
+
 		"Context and Bind": func(w *world, p *process) {
 			pooled := &pooledContext{Context: context.Background()}
 			pooled.use(w.lock(p.Mutex("outer")).Context())
