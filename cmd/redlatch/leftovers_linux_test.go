@@ -1,6 +1,7 @@
 package main
 
 import (
+	"fmt"
 	"strings"
 	"syscall"
 	"testing"
@@ -68,7 +69,9 @@ func TestSignalDuringWaitForLeftoversIsNoSuccess(t *testing.T) {
 
 	sh.run(`PATH=$1 redlatch run --linger 1h job -- /usr/bin/env PATH="$PATH" ./leave sh -c 'kill -TERM 0'`, binDir).
 		expect(143) // although cat is not in redlatch's PATH
-	sh.run(`redlatch run --linger 3s job -- ./leave sh -c 'kill -STOP 0'`).expect(76)
+
+	// As a session leader, redlatch is never in the group that is stopped.
+	sh.run(`setsid --wait redlatch run --linger 3s job -- ./leave sh -c 'kill -STOP 0'`).expect(76)
 }
 
 func TestLeaveRunningSparesOnlyDaemonsOfAKilledCommand(t *testing.T) {
@@ -87,7 +90,6 @@ func TestLeaveRunningSparesOnlyDaemonsOfAKilledCommand(t *testing.T) {
 	p.wait().expect(143)
 	sh.run(`flock --nonblock daemon true`).expect(1)
 	sh.run(`kill -KILL $(cat pid)`).expect(0)
-
 }
 
 func TestLeaveRunningDependsOnHowTheCommandEnds(t *testing.T) {
@@ -95,8 +97,10 @@ func TestLeaveRunningDependsOnHowTheCommandEnds(t *testing.T) {
 	const script = `redlatch run --leave-running --linger 0 --kill-after 100ms $1 job -- sh -c '
 		exec 9>resource; flock 9; trap "" TERM; sleep 120 >/dev/null 2>&1 & echo $! >pid; trap - TERM; eval "$0"' "$2"`
 
-	sh.run(script, "", "exit 143").expect(143, "left running")
-	sh.run(`flock --nonblock resource true`).expect(0)
+	for _, code := range []int{129, 130, 131, 143} {
+		sh.run(script, "", fmt.Sprint("exit ", code)).expect(code, "left running")
+		sh.run(`flock --nonblock resource true`).expect(0)
+	}
 
 	sh.run(script, "--hold-at-most 3s", `trap "exit 0" TERM; wait`).expect(76)
 	sh.run(`flock --nonblock resource true`).expect(0)
@@ -139,6 +143,14 @@ func TestOnlyRequestsToStopReachTheCurrentStep(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestSIGTERMReachesACommandThatStartsItsOwnGroup(t *testing.T) {
+	sh := newShell(t, 1)
+	p := sh.start(`redlatch run job -- timeout 120 sh -c 'echo ready; exec cat'`)
+	p.await("ready")
+	p.signal(syscall.SIGTERM)
+	p.wait().expect(143)
 }
 
 func TestCurrentStepGetsOneSIGTERM(t *testing.T) {

@@ -296,7 +296,8 @@ func (s *supervisor) logFatalSignal() {
 // forward sends a request to stop to the command's whole group, since a shell would not pass it on to its current
 // step. Any other signal has a meaning only for the command, and would kill its subprocesses.
 func (s *supervisor) forward(sig syscall.Signal) {
-	inOtherGroup := func(p process) bool { return p.group != s.job.commandGroup }
+	// The command may have started a group of its own, as timeout does.
+	inOtherGroup := func(p process) bool { return p.group != s.job.commandGroup && p.group != s.commandPID }
 	group := slices.DeleteFunc(descendants(s.commandPID), inOtherGroup)
 
 	if asksToStop(sig) {
