@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"strconv"
+	"strings"
 	"testing"
 	"time"
 
@@ -134,23 +135,35 @@ func TestGrantNeedsEnoughReplicas(t *testing.T) {
 	})
 }
 
-type nodeWithoutWait struct{ *fake.Node }
+type nodeWithFailingWait struct {
+	*fake.Node
+	reply string
+}
 
-func (n nodeWithoutWait) PipelineAndWait(ctx context.Context, calls []core.Call, _ int, _ time.Duration) (
+func (n nodeWithFailingWait) PipelineAndWait(ctx context.Context, calls []core.Call, _ int, _ time.Duration) (
 	[]any, int, error,
 ) {
 	replies, _ := n.Pipeline(ctx, calls)
-	return replies, 0, errors.New("NOPERM this user has no permissions to run the 'wait' command")
+	return replies, 0, errors.New(n.reply)
 }
 
-func TestGrantIsUndoneIfWaitIsDenied(t *testing.T) {
-	fake.Run(t, func(t *testing.T) {
-		node := fake.NewNode()
-		err := tryLockErr(t, newMutex(t, &core.Options{MinReplicas: 1}, nodeWithoutWait{node}))
-		want.ErrorContains(t, err, "Options.MinReplicas needs the command WAIT")
-		fake.Sleep(0)
-		want.Equal(t, "releases", node.Count("release"), 1)
-	})
+func TestGrantIsUndoneIfWaitFails(t *testing.T) {
+	const hint = "Options.MinReplicas needs the command WAIT"
+	for reply, needsHint := range map[string]bool{
+		"NOPERM this user has no permissions to run the 'wait' command": true,
+		"ERR unknown command 'WAIT'":                                    true,
+		"UNBLOCKED force unblock from blocking operation":               false,
+		"ERR WAIT cannot be used with replica instances":                false,
+	} {
+		fake.Subtest(t, reply, func(t *testing.T) {
+			node := fake.NewNode()
+			err := tryLockErr(t, newMutex(t, &core.Options{MinReplicas: 1}, nodeWithFailingWait{node, reply}))
+			want.ErrorContains(t, err, reply)
+			want.Equal(t, "the error has the hint", strings.Contains(err.Error(), hint), needsHint)
+			fake.Sleep(0)
+			want.Equal(t, "releases", node.Count("release"), 1)
+		})
+	}
 }
 
 func TestExtensionNeedsReplicasButReleaseDoesNot(t *testing.T) {

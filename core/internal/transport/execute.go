@@ -111,7 +111,10 @@ func (n *Node) evaluateAndWait(ctx context.Context, calls []core.Call) (response
 	switch {
 	case len(replies) > 0 && failure.Reply(err) != "":
 		// The calls have run, and their replies say what there is to undo or why a replica refused them.
-		resp.replicationErr = fmt.Errorf("%w (Options.MinReplicas needs the command WAIT)", err)
+		resp.replicationErr = err
+		if failure.Classify(err) != failure.Transient { // a failover also makes WAIT fail
+			resp.replicationErr = fmt.Errorf("%w (Options.MinReplicas needs the command WAIT)", err)
+		}
 	case err != nil:
 		return response{}, err
 	case acknowledged < replicas:
