@@ -13,8 +13,8 @@ import (
 //
 //  1. A delegate that has waited in the nodes' queues gets the lock while some readers have no delegate. That begins
 //     the turn, for the callers (turnEnds) and the delegates (inTurn) that the local queue has at that moment.
-//  2. Each grant makes room for a delegate. If its caller has the turn, rebalanceLocked starts it with turnTicket,
-//     ahead of every waiting writer. Each grant also moves a few of the older delegates there.
+//  2. Each grant makes room for a delegate. If the next reader without one has the turn, rebalanceLocked starts it
+//     with turnTicket, ahead of every waiting writer. Each grant also moves a few of the older delegates to the front.
 //  3. The turn is over when all of its callers have left the queue, or when it expires. None of its delegates begins
 //     another, so later readers wait for the writer.
 

@@ -79,14 +79,14 @@ func (b backlog) wantTurn(low, high time.Duration) {
 	wantBetween(b.p.w, "the turn", turn, low, high+shortHold)
 }
 
-func TestTurnLastsHalfOfTheWait(t *testing.T) {
+func TestCohortLastsHalfOfTheWait(t *testing.T) {
 	runCohorts(t, func(_ *world, k kind, p *process) {
 		const wait, pollDelay = 600 * ms, 150 * ms
 		p.newBacklogAfter(wait, k).wantTurn(wait/2-fewRoundTrips, (wait+pollDelay)/2)
 	})
 }
 
-func TestTurnHasAnUpperAndALowerBound(t *testing.T) {
+func TestCohortHasAnUpperAndALowerBound(t *testing.T) {
 	runCohorts(t, func(w *world, k kind, p *process) {
 		b := p.newBacklogAfter(longWait, k)
 		b.wantTurn(longTurn, longTurn)
@@ -98,7 +98,7 @@ func TestTurnHasAnUpperAndALowerBound(t *testing.T) {
 	})
 }
 
-func TestLongestTurnIsDividedByTheWaitersThatWereAhead(t *testing.T) {
+func TestLongestCohortIsDividedByTheWaitersThatWereAhead(t *testing.T) {
 	for name, tt := range map[string]struct {
 		ahead int
 		turn  time.Duration
@@ -123,7 +123,7 @@ func TestLongestTurnIsDividedByTheWaitersThatWereAhead(t *testing.T) {
 	}
 }
 
-func TestLongHoldEndsATurn(t *testing.T) {
+func TestLongHoldEndsACohort(t *testing.T) {
 	runCohorts(t, func(w *world, k kind, p *process) {
 		b := p.newBacklogAfter(longWait, k)
 		for range 3 {
@@ -146,7 +146,7 @@ func TestWaitingForItsOwnCohortEarnsNoLongerTurn(t *testing.T) {
 	})
 }
 
-func TestLongTurnEndsSoonAfterTheNodesLoseTheLock(t *testing.T) {
+func TestLongCohortEndsSoonAfterTheNodesLoseTheLock(t *testing.T) {
 	for _, hold := range []time.Duration{shortHold, shortTurn - 5*ms} {
 		t.Run(hold.String(), func(t *testing.T) {
 			runCohorts(t, func(w *world, k kind, p *process) {
