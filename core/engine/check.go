@@ -11,8 +11,7 @@ import (
 
 // A server that restarts, fails over or evicts a key tells no one that it has lost a lock. So the engine checks a few
 // of its held locks once per tuning.CheckInterval, in rotation. A server that has lost one lock has probably lost
-// them all, so the first loss makes the engine check the rest at once. A long cohort has its own checks; see
-// cohort.tick.
+// them all, so the first loss makes the engine check the rest at once.
 //
 // A check can only end a lease. Safety does not depend on it, so one that fails is simply forgotten.
 
