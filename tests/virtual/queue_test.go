@@ -1048,3 +1048,43 @@ func TestWriterGetsItsTurnAmongEndlessReaders(t *testing.T) {
 		})
 	}
 }
+
+// A writer interrupts the turn. Without notifications, most of the readers are idle when the first gets the lock.
+func TestReadersKeepTheirQueueEntriesAfterAnInterruptedTurn(t *testing.T) {
+	run(t, 1, func(w *world) {
+		lease, p := w.lock(w.newProcess().writer()), w.newProcessOn(basicAdapter, redlatch.Options{})
+		first, next := w.wait(p.reader()), w.wait(w.newProcess().writer())
+		rest := w.waitMany(tuning.MaxWaitersPerLock, func(int) redlatch.Locker { return p.reader() })
+
+		stopDelaying := p.inject("acquire", always, delayRequest(claimWindow/2))
+		w.release(lease)
+		w.release(first.granted(time.Second))
+		lease = next.granted(claimWindow)
+		stopDelaying()
+		time.Sleep(maxPoll + timeout) // the turn expires
+
+		before := p.calls("release")
+		w.release(lease)
+		leases := w.allGranted(rest, time.Second)
+		wantEqual(w, "queue entries given up", p.calls("release")-before, 0)
+		w.release(leases...)
+	})
+}
+
+// Readers that cannot be notified are slow to claim the lock, and only their reservations keep the writer out.
+func TestTurnDoesNotGiveUpAllReservationsAtOnce(t *testing.T) {
+	run(t, 1, func(w *world) {
+		lease, p := w.lock(w.newProcess().writer()), w.newProcessOn(basicAdapter, redlatch.Options{})
+		first, second := w.wait(p.reader()), w.wait(p.reader())
+		w.waitToRead(p.reader())
+		w.wait(w.newProcess().writer())
+		time.Sleep(time.Second)
+
+		p.inject("acquire", always, delayRequest(10*ms))
+		w.release(lease)
+		first.granted(time.Second)
+		second.granted(time.Second)
+		time.Sleep(fewRoundTrips)
+		wantBetween(w, "reservations given up", p.calls("release"), 0, tuning.MaxWaitersPerLock/2)
+	})
+}
