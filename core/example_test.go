@@ -2,6 +2,7 @@ package core_test
 
 import (
 	"context"
+	"database/sql"
 	"errors"
 	"log"
 	"time"
@@ -27,8 +28,8 @@ func ExampleLease() {
 	}
 }
 
-// A holder may be paused until after its lease has ended. If a later holder has written the report by then, the
-// database rejects the stale write.
+// A holder may be paused until after its lease has ended. So each holder presents its token before it reads, and
+// the database, here PostgreSQL, rejects lower ones from then on.
 func ExampleLease_Token() {
 	ctx := context.Background()
 	lease, err := locks.Mutex("report").Lock(ctx)
@@ -40,19 +41,33 @@ func ExampleLease_Token() {
 		if lease.Token() <= 0 { // a mutex always has a token, but a read lock or LockAll does not
 			return errors.New("the lease has no fencing token")
 		}
-		result, err := db.ExecContext(ctx,
-			"UPDATE reports SET body = $1, token = $2 WHERE name = 'daily' AND token <= $2",
-			"all is well", lease.Token())
+		tx, err := db.BeginTx(ctx, nil)
+		if err != nil {
+			return err
+		}
+		defer tx.Rollback()
+
+		// This returns no row if a higher token is stored. Otherwise it makes other holders wait for the commit.
+		err = tx.QueryRowContext(ctx, `
+			INSERT INTO fences (name, token) VALUES ($1, $2)
+			ON CONFLICT (name) DO UPDATE SET token = $2 WHERE fences.token <= $2
+			RETURNING token`, lease.Name(), lease.Token()).Scan(new(int64))
+		if errors.Is(err, sql.ErrNoRows) {
+			return errors.New("a later holder has already presented its token")
+		}
 		if err != nil {
 			return err
 		}
 
-		// A rejected write is not an error in SQL. It only matches no row.
-		rows, err := result.RowsAffected()
-		if err == nil && rows == 0 {
-			return errors.New("a later holder has already written the report")
+		var body string
+		if err := tx.QueryRowContext(ctx, "SELECT body FROM reports WHERE name = 'daily'").Scan(&body); err != nil {
+			return err
 		}
-		return err
+		body += "all is well\n"
+		if _, err := tx.ExecContext(ctx, "UPDATE reports SET body = $1 WHERE name = 'daily'", body); err != nil {
+			return err
+		}
+		return tx.Commit()
 	})
 	if err != nil {
 		log.Print(err)

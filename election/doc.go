@@ -6,7 +6,8 @@
 //	})
 //
 // A leader's context ends before the next leader is elected. A leader that ignores its context, or whose
-// process is paused, may still work on. To be safe against that, have the resource check the lease's fencing token.
+// process is paused, may still work on. To be safe against that, present the lease's fencing token to the resource
+// before you read any state from it, and with each write; see [core.Lease.Token].
 //
 // [Current] and [Watch] tell any process who the leader is.
 package election

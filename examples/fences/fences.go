@@ -1,8 +1,8 @@
 // Package fences shows how a database rejects the write of a holder that has lost its lock without noticing, for
 // example because its process was paused. No lock can prevent such a write, but the resource can.
 //
-// Each function takes the fencing token of the writer's lease, stores the highest token that it has seen, and
-// checks whether its statement took effect. They are meant to be copied and adapted.
+// A holder presents its fencing token before it reads. The database stores the highest token that it has seen, and from
+// then on rejects lower ones. [Deposit] shows the whole recipe. The functions are meant to be copied and adapted.
 //
 // Never delete a stored token. A delayed write would find nothing to compare with, and bring the data back.
 package fences
@@ -13,7 +13,7 @@ import (
 )
 
 var (
-	// ErrStaleToken means that a later holder of the lock has already written, so nothing was changed.
+	// ErrStaleToken means that a later holder of the lock has presented its token, so the request was rejected.
 	ErrStaleToken = errors.New("stale fencing token")
 
 	// ErrNoToken means that the token is not positive, which is a bug in the program. Nothing was changed.

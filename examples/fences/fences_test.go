@@ -12,6 +12,7 @@ import (
 
 	_ "github.com/go-sql-driver/mysql"
 	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgxpool"
 	"github.com/redis/go-redis/v9"
 
 	"github.com/redlatch/redlatch/examples/fences"
@@ -55,68 +56,83 @@ func testFence(t *testing.T, write func(body string, token int64) error, read fu
 	}
 }
 
-func TestPostgresRejectsDelayedWrite(t *testing.T) {
-	t.Parallel()
-	ctx, box := t.Context(), newSandbox(t)
+func check(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+func startPostgres(t *testing.T) *pgxpool.Pool {
+	box := newSandbox(t)
 	data := filepath.Join(box.dir, "data")
 	box.run("initdb", "-D", data, "-U", "test", "--auth=trust", "--no-sync")
 	box.start("postgres", "-D", data, "-c", "listen_addresses=", "-c", "unix_socket_directories="+box.dir)
 
-	var db *pgx.Conn
-	box.await(func(ctx context.Context) (err error) {
-		db, err = pgx.Connect(ctx, "host="+box.dir+" user=test dbname=postgres")
-		return err
-	})
-	defer db.Close(ctx)
+	db, err := pgxpool.New(t.Context(), "host="+box.dir+" user=test dbname=postgres")
+	check(t, err)
+	t.Cleanup(db.Close)
+	box.await(db.Ping)
+	return db
+}
 
+// startMariaDB returns a function that connects to the server with the given setting of the driver.
+func startMariaDB(t *testing.T) (connect func(setting string) *sql.DB) {
+	box := newSandbox(t)
+	data, socket := "--datadir="+filepath.Join(box.dir, "data"), filepath.Join(box.dir, "socket")
+	tmp := "--tmpdir=" + box.dir // a starting server deletes the temporary tables that it finds, even another's
+	box.run("mariadb-install-db", "--no-defaults", data, tmp, "--auth-root-authentication-method=normal")
+	box.start("mariadbd", "--no-defaults", data, tmp, "--socket="+socket, "--skip-networking")
+
+	return func(setting string) *sql.DB {
+		db, err := sql.Open("mysql", "root@unix("+socket+")/test?multiStatements=true&"+setting)
+		check(t, err)
+		t.Cleanup(func() { db.Close() })
+		box.await(db.PingContext)
+		return db
+	}
+}
+
+func startRedis(t *testing.T) *redis.Client {
+	box := newSandbox(t)
+	socket := filepath.Join(box.dir, "socket")
+	box.start("redis-server", "--port", "0", "--unixsocket", socket, "--save", "")
+
+	client := redis.NewClient(&redis.Options{Network: "unix", Addr: socket})
+	t.Cleanup(func() { client.Close() })
+	box.await(func(ctx context.Context) error { return client.Ping(ctx).Err() })
+	return client
+}
+
+func TestPostgresRejectsDelayedWrite(t *testing.T) {
+	t.Parallel()
+	ctx, db := t.Context(), startPostgres(t)
 	_, err := db.Exec(ctx, `
-		CREATE TABLE reports (id text PRIMARY KEY, body text, token bigint NOT NULL);
 		CREATE TABLE fences (name text PRIMARY KEY, token bigint NOT NULL);
 		CREATE TABLE notes (id serial, body text)`)
-	if err != nil {
-		t.Fatal(err)
-	}
+	check(t, err)
 
-	t.Run("row", func(t *testing.T) {
-		testFence(t, func(body string, token int64) error {
-			return fences.SavePostgres(ctx, db, "7", body, token)
-		}, func(body *string) error {
-			return db.QueryRow(ctx, "SELECT body FROM reports").Scan(body)
-		})
-	})
-
-	t.Run("transaction", func(t *testing.T) {
-		testFence(t, func(body string, token int64) error {
-			return pgx.BeginFunc(ctx, db, func(tx pgx.Tx) error {
-				if err := fences.FencePostgres(ctx, tx, "report", token); err != nil {
-					return err
-				}
-				_, err := tx.Exec(ctx, "INSERT INTO notes (body) VALUES ($1)", body)
+	testFence(t, func(body string, token int64) error {
+		return pgx.BeginFunc(ctx, db, func(tx pgx.Tx) error {
+			if err := fences.FencePostgres(ctx, tx, "report", token); err != nil {
 				return err
-			})
-		}, func(body *string) error {
-			return db.QueryRow(ctx, "SELECT body FROM notes ORDER BY id DESC").Scan(body)
+			}
+			_, err := tx.Exec(ctx, "INSERT INTO notes (body) VALUES ($1)", body)
+			return err
 		})
+	}, func(body *string) error {
+		return db.QueryRow(ctx, "SELECT body FROM notes ORDER BY id DESC").Scan(body)
 	})
 }
 
 func TestMySQLRejectsDelayedWrite(t *testing.T) {
 	t.Parallel()
-	ctx, box := t.Context(), newSandbox(t)
-	data, socket := "--datadir="+filepath.Join(box.dir, "data"), filepath.Join(box.dir, "socket")
-	box.run("mariadb-install-db", "--no-defaults", data, "--auth-root-authentication-method=normal")
-	box.start("mariadbd", "--no-defaults", data, "--socket="+socket, "--skip-networking")
+	ctx, connect := t.Context(), startMariaDB(t)
 
 	// This setting changes how MySQL counts affected rows.
 	for _, setting := range []string{"clientFoundRows=false", "clientFoundRows=true"} {
-		db, err := sql.Open("mysql", "root@unix("+socket+")/test?multiStatements=true&"+setting)
-		if err != nil {
-			t.Fatal(err)
-		}
-		defer db.Close()
-		box.await(db.PingContext)
-
-		_, err = db.ExecContext(ctx, `
+		db := connect(setting)
+		_, err := db.ExecContext(ctx, `
 			DROP TABLE IF EXISTS fences, notes;
 			CREATE TABLE fences (name varchar(200) PRIMARY KEY, token bigint NOT NULL, uses bigint NOT NULL);
 			CREATE TABLE notes (id serial, body text)`)
@@ -147,17 +163,15 @@ func TestMySQLRejectsDelayedWrite(t *testing.T) {
 
 func TestRedisRejectsDelayedWrite(t *testing.T) {
 	t.Parallel()
-	ctx, box := t.Context(), newSandbox(t)
-	socket := filepath.Join(box.dir, "socket")
-	box.start("redis-server", "--port", "0", "--unixsocket", socket, "--save", "")
-
-	client := redis.NewClient(&redis.Options{Network: "unix", Addr: socket})
-	defer client.Close()
-	box.await(func(ctx context.Context) error { return client.Ping(ctx).Err() })
+	ctx, client := t.Context(), startRedis(t)
 
 	testFence(t, func(body string, token int64) error {
 		return fences.SaveRedis(ctx, client, "report", body, token)
 	}, func(body *string) error {
 		return client.HGet(ctx, "report", "value").Scan(body)
 	})
+
+	if _, err := fences.LoadRedis(ctx, client, "report", 0); !errors.Is(err, fences.ErrNoToken) {
+		t.Errorf("a read without a token returned %v, want ErrNoToken", err)
+	}
 }

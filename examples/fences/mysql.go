@@ -7,6 +7,13 @@ import (
 
 // FenceMySQL is [FencePostgres] for MySQL and MariaDB.
 //
+// It must be the transaction's first statement. At the default isolation level, the first read of any table fixes the
+// snapshot that all later reads see. If the fence then waits for a former holder's commit, the transaction does not see
+// that holder's update, and overwrites it.
+//
+// To end the transaction of a paused holder, set idle_transaction_timeout in MariaDB. MySQL has only wait_timeout,
+// which also closes a pool's idle connections. We have tried both, but only in MariaDB.
+//
 //	CREATE TABLE fences (name varchar(200) PRIMARY KEY, token bigint NOT NULL, uses bigint NOT NULL)
 func FenceMySQL(ctx context.Context, tx *sql.Tx, lockName string, token int64) error {
 	if err := checkToken(token); err != nil {

@@ -4,40 +4,56 @@ import (
 	"context"
 
 	"github.com/jackc/pgx/v5"
-	"github.com/jackc/pgx/v5/pgconn"
+	"github.com/jackc/pgx/v5/pgxpool"
+
+	"github.com/redlatch/redlatch"
 )
 
-// SavePostgres writes a row that stores its last writer's token:
+// Deposit reads an account's balance, adds to it, and writes it back. It may have committed even if it returns an
+// error, for example if ctx ends or the lock is lost during the commit.
 //
-//	CREATE TABLE reports (id text PRIMARY KEY, body text, token bigint NOT NULL)
-//
-// To delete a report, save an empty body, so that the row keeps its token.
-func SavePostgres(ctx context.Context, db *pgx.Conn, id, body string, token int64) error {
-	if err := checkToken(token); err != nil {
+//	CREATE TABLE accounts (id text PRIMARY KEY, balance bigint NOT NULL)
+func Deposit(ctx context.Context, locks *redlatch.Provider, db *pgxpool.Pool, id string, amount int64) error {
+	lease, err := locks.Mutex("account/" + id).Lock(ctx)
+	if err != nil {
 		return err
 	}
-	return checkAffected(db.Exec(ctx, `
-		INSERT INTO reports (id, body, token) VALUES ($1, $2, $3)
-		ON CONFLICT (id) DO UPDATE SET body = excluded.body, token = excluded.token
-		WHERE reports.token <= excluded.token`, id, body, token))
+	return lease.Run(ctx, func(ctx context.Context) error {
+		return pgx.BeginFunc(ctx, db, func(tx pgx.Tx) error { // commits before Run releases the lock
+			if err := FencePostgres(ctx, tx, lease.Name(), lease.Token()); err != nil { // before any read
+				return err
+			}
+
+			var balance int64
+			err := tx.QueryRow(ctx, "SELECT balance FROM accounts WHERE id = $1", id).Scan(&balance)
+			if err != nil {
+				return err
+			}
+			_, err = tx.Exec(ctx, "UPDATE accounts SET balance = $2 WHERE id = $1", id, balance+amount)
+			return err
+		})
+	})
 }
 
-// FencePostgres protects a whole transaction, whichever tables it writes. Call it first, and roll back if it
-// fails. It locks the fence's row, so a later holder waits until the transaction has ended.
+// FencePostgres protects a whole transaction, whichever tables it reads and writes. Call it first, and roll back if
+// it fails. At REPEATABLE READ and above, it can also fail with a serialization error (SQLSTATE 40001); then start the
+// transaction again.
+//
+// It locks the fence's row, so a later holder waits until the transaction has ended, even if this process is paused.
+// Set idle_in_transaction_session_timeout to have the server end such a transaction.
 //
 //	CREATE TABLE fences (name text PRIMARY KEY, token bigint NOT NULL)
 func FencePostgres(ctx context.Context, tx pgx.Tx, lockName string, token int64) error {
 	if err := checkToken(token); err != nil {
 		return err
 	}
-	return checkAffected(tx.Exec(ctx, `
+
+	tag, err := tx.Exec(ctx, `
 		INSERT INTO fences (name, token) VALUES ($1, $2)
 		ON CONFLICT (name) DO UPDATE SET token = excluded.token
-		WHERE fences.token <= excluded.token`, lockName, token))
-}
+		WHERE fences.token <= excluded.token`, lockName, token)
 
-// checkAffected reports a stale token. To the database, a condition that matches no row is not an error.
-func checkAffected(tag pgconn.CommandTag, err error) error {
+	// To the database, a condition that matches no row is not an error.
 	if err == nil && tag.RowsAffected() == 0 {
 		return ErrStaleToken
 	}

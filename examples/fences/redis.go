@@ -2,9 +2,30 @@ package fences
 
 import (
 	"context"
+	"errors"
 
 	"github.com/redis/go-redis/v9"
 )
+
+var loadScript = redis.NewScript(`
+	local token = ARGV[1]
+	if tonumber(token) < tonumber(redis.call('HGET', KEYS[1], 'token') or 0) then return false end
+	redis.call('HSET', KEYS[1], 'token', token)
+	return redis.call('HGET', KEYS[1], 'value') or ''`)
+
+// LoadRedis returns the value that [SaveRedis] has written, or "" if there is none. It also stores the token, so that
+// no former holder can change the value before the caller saves a new one.
+func LoadRedis(ctx context.Context, client redis.Scripter, key string, token int64) (string, error) {
+	if err := checkToken(token); err != nil {
+		return "", err
+	}
+
+	value, err := loadScript.Run(ctx, client, []string{key}, token).Text()
+	if errors.Is(err, redis.Nil) {
+		return "", ErrStaleToken
+	}
+	return value, err
+}
 
 var saveScript = redis.NewScript(`
 	local value, token = ARGV[1], ARGV[2]
@@ -13,6 +34,12 @@ var saveScript = redis.NewScript(`
 	return 1`)
 
 // SaveRedis writes a hash with the fields "value" and "token". To delete the value, save an empty one.
+//
+// By itself, it is right only for a value that does not depend on the stored one. Otherwise read with [LoadRedis]
+// first, under the same lease.
+//
+// go-redis resends a request that gets no reply. So the value may have been saved even if the error is
+// [ErrStaleToken], and a late copy can undo a later save with the same token. Take a new lease for each update.
 func SaveRedis(ctx context.Context, client redis.Scripter, key, value string, token int64) error {
 	if err := checkToken(token); err != nil {
 		return err

@@ -54,7 +54,7 @@ func TestDocumentsQuoteCompiledCode(t *testing.T) {
 	packages := map[string][]string{
 		"docs/adapters.md":          {"conformance/internal/example", "conformance/redistest"},
 		"docs/clients.md":           {"adapters/*", "tests/servers"},
-		"docs/guide.md":             {"examples/guide"},
+		"docs/guide.md":             {"examples/guide", "examples/fences"},
 		"docs/migrate.md":           {"examples/migrate"},
 		"docs/monitoring.md":        {"examples/monitoring"},
 		"docs/testing-your-code.md": {"examples/guide"},

@@ -54,14 +54,6 @@ func compactIfIdle(ctx context.Context, locks *redlatch.Provider, compact Work) 
 	return lease.Run(ctx, compact)
 }
 
-func publish(ctx context.Context, locks *redlatch.Provider, save func(context.Context, int64) error) error {
-	lease, err := locks.Mutex("report").Lock(ctx)
-	if err != nil {
-		return err
-	}
-	return lease.Run(ctx, func(ctx context.Context) error { return save(ctx, lease.Token()) })
-}
-
 func refreshSession(ctx context.Context, session *redlatch.Mutex, refresh Work) error {
 	lease, err := session.With(redlatch.LockOptions{TTL: 2 * time.Second}).Lock(ctx)
 	if err != nil {

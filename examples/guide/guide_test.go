@@ -96,21 +96,6 @@ func TestCompactionIsSkippedWhileAnotherRuns(t *testing.T) {
 	})
 }
 
-func TestPublishPassesRisingTokens(t *testing.T) {
-	withTwoProcesses(t, func(t *testing.T, a, b *redlatch.Provider, _ *redlatchtest.Node) {
-		var highest int64
-		for _, locks := range []*redlatch.Provider{a, b, a} {
-			check(t, publish(t.Context(), locks, func(_ context.Context, token int64) error {
-				if token <= highest {
-					t.Errorf("token %d followed %d", token, highest)
-				}
-				highest = token
-				return nil
-			}))
-		}
-	})
-}
-
 func TestSessionLockLastsForItsSecondTTL(t *testing.T) {
 	withTwoProcesses(t, func(t *testing.T, a, b *redlatch.Provider, _ *redlatchtest.Node) {
 		wantLocked := func(when string, want bool) {

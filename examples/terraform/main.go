@@ -70,7 +70,9 @@ func (b *backend) lock(r *http.Request, body []byte) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	return nil, b.store(r, record.Token) // from now on, a delayed write of an earlier run is rejected
+
+	// Terraform reads the state next, so a delayed write of an earlier run must be rejected from now on.
+	return nil, b.store(r, record.Token)
 }
 
 func (b *backend) unlock(r *http.Request, body []byte) (_ []byte, err error) {

@@ -13,7 +13,7 @@ import (
 type ledger struct{ highestToken int64 }
 
 // write reports whether the ledger accepts a write. It rejects the write of a former holder once a later
-// holder has written.
+// holder has written. That is enough only because no write depends on a read; see examples/fences.
 func (l *ledger) write(token int64) bool {
 	l.highestToken = max(l.highestToken, token)
 	return token > 0 && token == l.highestToken

@@ -1,0 +1,247 @@
+//go:build unix
+
+package fences_test
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"strconv"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgxpool"
+
+	"github.com/redlatch/redlatch"
+	"github.com/redlatch/redlatch/examples/fences"
+	"github.com/redlatch/redlatch/redlatchtest"
+)
+
+// A store has the balance of one account.
+type store struct {
+	// deposit calls pause twice: once it holds the lock, and once it has read the balance.
+	deposit func(ctx context.Context, locks *redlatch.Provider, amount int64, pause func()) error
+
+	balance   func() (int64, error)
+	hasWaiter func() (bool, error) // whether a transaction is waiting for another's row lock
+}
+
+// The former holder tries to write between its successor's read and write. The store must either reject that write, or
+// make the successor's read wait for it.
+func TestNoAcceptedUpdateIsLost(t *testing.T) {
+	stores := map[string]func(*testing.T) store{"PostgreSQL": postgresStore, "MariaDB": mariaDBStore, "Redis": redisStore}
+	for name, newStore := range stores {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			s := newStore(t)
+			t.Run("the former holder reads first", func(t *testing.T) { testOverlappingDeposits(t, s, true) })
+			t.Run("the successor reads first", func(t *testing.T) { testOverlappingDeposits(t, s, false) })
+		})
+	}
+}
+
+func testOverlappingDeposits(t *testing.T, s store, formerReadsFirst bool) {
+	const formerAmount, successorAmount = 1, 10
+	before, err := s.balance()
+	check(t, err)
+
+	node := &redlatchtest.Node{}
+	former := startHolder(t, s, node, formerAmount)
+	node.Restart()
+	successor := startHolder(t, s, node, successorAmount)
+
+	if formerReadsFirst {
+		former.advance()
+		successor.advance()
+	} else {
+		successor.advance()
+		former.advance()
+	}
+	former.advance() // writes
+	successor.advance()
+
+	check(t, successor.wait())
+	formerErr := former.wait()
+	if !errors.Is(formerErr, redlatch.ErrLost) {
+		t.Fatalf("the former holder got %v, want ErrLost", formerErr)
+	}
+
+	want := before + successorAmount
+	if accepted := !errors.Is(formerErr, fences.ErrStaleToken); accepted {
+		want += formerAmount
+	}
+	if got, err := s.balance(); err != nil || got != want {
+		t.Errorf("the balance is %d, %v; want %d, since the former holder got: %v", got, err, want, formerErr)
+	}
+}
+
+// A holder makes a deposit one step at a time.
+type holder struct {
+	t     *testing.T
+	store store
+
+	resume chan struct{} // each value ends one pause, which need not have begun yet
+	pauses atomic.Int32  // how many pauses have begun
+	result chan error
+}
+
+// startHolder returns once the holder has acquired the lock.
+func startHolder(t *testing.T, s store, node *redlatchtest.Node, amount int64) *holder {
+	// Like a paused process, the holder does not notice that it has lost the lock.
+	locks := redlatchtest.New(t, &redlatch.Options{Expiry: time.Hour, DisableLossChecks: true}, node)
+
+	h := &holder{t: t, store: s, resume: make(chan struct{}, 2), result: make(chan error, 1)}
+	t.Cleanup(func() { close(h.resume) })
+	go func() {
+		h.result <- s.deposit(t.Context(), locks, amount, func() {
+			h.pauses.Add(1)
+			<-h.resume
+		})
+	}()
+	h.awaitPause(1)
+	return h
+}
+
+// advance lets the holder take its next step.
+func (h *holder) advance() {
+	next := h.pauses.Load() + 1
+	h.resume <- struct{}{}
+	h.awaitPause(next)
+}
+
+// awaitPause waits until the holder has begun its nth pause or has finished, or the store makes a transaction wait.
+func (h *holder) awaitPause(n int32) {
+	for h.pauses.Load() < n && len(h.result) == 0 {
+		hasWaiter, err := h.store.hasWaiter()
+		check(h.t, err)
+		if hasWaiter {
+			return
+		}
+	}
+}
+
+func (h *holder) wait() error { return <-h.result }
+
+func postgresStore(t *testing.T) store {
+	ctx, db := t.Context(), startPostgres(t)
+	_, err := db.Exec(ctx, `
+		CREATE TABLE fences (name text PRIMARY KEY, token bigint NOT NULL);
+		CREATE TABLE accounts (id text PRIMARY KEY, balance bigint NOT NULL);
+		INSERT INTO accounts VALUES ('ada', 0)`)
+	check(t, err)
+
+	return store{
+		deposit: func(ctx context.Context, locks *redlatch.Provider, amount int64, pause func()) error {
+			config := db.Config()
+			config.ConnConfig.Tracer = pausingTracer(pause)
+			traced, err := pgxpool.NewWithConfig(ctx, config)
+			if err != nil {
+				return err
+			}
+			defer traced.Close()
+			return fences.Deposit(ctx, locks, traced, "ada", amount)
+		},
+		balance: func() (balance int64, err error) {
+			err = db.QueryRow(ctx, "SELECT balance FROM accounts").Scan(&balance)
+			return balance, err
+		},
+		hasWaiter: func() (found bool, err error) {
+			err = db.QueryRow(ctx, "SELECT count(*) > 0 FROM pg_locks WHERE NOT granted").Scan(&found)
+			return found, err
+		},
+	}
+}
+
+// A pausingTracer is called after each BEGIN and SELECT, so that the guide's example can be tested as it is.
+type pausingTracer func()
+
+func (pausingTracer) TraceQueryStart(ctx context.Context, _ *pgx.Conn, _ pgx.TraceQueryStartData) context.Context {
+	return ctx
+}
+
+func (pause pausingTracer) TraceQueryEnd(_ context.Context, _ *pgx.Conn, query pgx.TraceQueryEndData) {
+	if query.CommandTag.String() == "BEGIN" || query.CommandTag.Select() {
+		pause()
+	}
+}
+
+func mariaDBStore(t *testing.T) store {
+	ctx, db := t.Context(), startMariaDB(t)("")
+	_, err := db.ExecContext(ctx, `
+		CREATE TABLE fences (name varchar(200) PRIMARY KEY, token bigint NOT NULL, uses bigint NOT NULL);
+		CREATE TABLE accounts (balance bigint NOT NULL);
+		INSERT INTO accounts VALUES (0)`)
+	check(t, err)
+
+	return store{
+		deposit: func(ctx context.Context, locks *redlatch.Provider, amount int64, pause func()) error {
+			return withToken(ctx, locks, func(ctx context.Context, token int64) error {
+				pause()
+				tx, err := db.BeginTx(ctx, nil)
+				if err != nil {
+					return err
+				}
+				defer tx.Rollback()
+				if err := fences.FenceMySQL(ctx, tx, "account", token); err != nil {
+					return err
+				}
+				var balance int64
+				if err := tx.QueryRowContext(ctx, "SELECT balance FROM accounts").Scan(&balance); err != nil {
+					return err
+				}
+
+				pause()
+				if _, err := tx.ExecContext(ctx, "UPDATE accounts SET balance = ?", balance+amount); err != nil {
+					return err
+				}
+				return tx.Commit()
+			})
+		},
+		balance: func() (balance int64, err error) {
+			err = db.QueryRowContext(ctx, "SELECT balance FROM accounts").Scan(&balance)
+			return balance, err
+		},
+		hasWaiter: func() (found bool, err error) {
+			err = db.QueryRowContext(ctx, `SELECT variable_value > 0 FROM information_schema.global_status
+				WHERE variable_name = 'Innodb_row_lock_current_waits'`).Scan(&found)
+			return found, err
+		},
+	}
+}
+
+func redisStore(t *testing.T) store {
+	client := startRedis(t)
+	parse := func(value string) (int64, error) { return strconv.ParseInt(cmp.Or(value, "0"), 10, 64) }
+
+	return store{
+		deposit: func(ctx context.Context, locks *redlatch.Provider, amount int64, pause func()) error {
+			return withToken(ctx, locks, func(ctx context.Context, token int64) error {
+				pause()
+				value, err := fences.LoadRedis(ctx, client, "balance", token)
+				if err != nil {
+					return err
+				}
+				balance, err := parse(value)
+				if err != nil {
+					return err
+				}
+
+				pause()
+				return fences.SaveRedis(ctx, client, "balance", strconv.FormatInt(balance+amount, 10), token)
+			})
+		},
+		balance:   func() (int64, error) { return parse(client.HGet(t.Context(), "balance", "value").Val()) },
+		hasWaiter: func() (bool, error) { return false, nil },
+	}
+}
+
+// withToken calls update under the account's lock.
+func withToken(ctx context.Context, locks *redlatch.Provider, update func(context.Context, int64) error) error {
+	lease, err := locks.Mutex("account").Lock(ctx)
+	if err != nil {
+		return err
+	}
+	return lease.Run(ctx, func(ctx context.Context) error { return update(ctx, lease.Token()) })
+}
