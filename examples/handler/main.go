@@ -26,8 +26,9 @@ import (
 
 const (
 	lockWait        = 2 * time.Second
+	chargeTimeout   = 20 * time.Second // includes lockWait
 	probeTimeout    = 2 * time.Second
-	shutdownTimeout = 25 * time.Second // Kubernetes kills the process after 30 s
+	shutdownTimeout = 25 * time.Second // Kubernetes kills the process after 30 s; Docker needs --stop-timeout 30
 )
 
 type service struct {
@@ -43,14 +44,18 @@ func (s *service) routes() http.Handler {
 }
 
 func (s *service) handleCharge(w http.ResponseWriter, r *http.Request) {
+	// A client that hangs up must not cancel the charge, which could then go through after the lock is released.
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(r.Context()), chargeTimeout)
+	defer cancel()
+
 	order := r.PathValue("order")
 	mutex := redlatch.Within(s.locks.Mutex("order/"+order), lockWait)
-	err := redlatch.Do(r.Context(), mutex, func(ctx context.Context) error { return s.charge(ctx, order) })
+	err := redlatch.Do(ctx, mutex, func(ctx context.Context) error { return s.charge(ctx, order) })
 	if err != nil {
 		log.Printf("order %q: %v", order, err)
 	}
 
-	// Only ErrNotRun proves that nothing was charged. Any other error may have come from charge itself.
+	// Only ErrNotRun proves that nothing was charged. A charge that has returned an error may still go through.
 	notRun := errors.Is(err, redlatch.ErrNotRun)
 	switch {
 	case err == nil:
@@ -60,10 +65,8 @@ func (s *service) handleCharge(w http.ResponseWriter, r *http.Request) {
 	case notRun:
 		w.Header().Set("Retry-After", "5")
 		http.Error(w, "the order was not charged; try again", http.StatusServiceUnavailable)
-	case errors.Is(err, redlatch.ErrLost):
-		http.Error(w, "the order may have been charged; check before trying again", http.StatusInternalServerError)
 	default:
-		http.Error(w, "the charge failed", http.StatusInternalServerError)
+		http.Error(w, "the order may have been charged; check before trying again", http.StatusInternalServerError)
 	}
 }
 
@@ -125,6 +128,8 @@ func run(listenAddr, redisAddr string) error {
 }
 
 // slowCharge stands for a call to a payment provider. It takes long enough for a second request to conflict.
+//
+// A timeout or a lost lock can still abandon the call in flight, so a real one sends the order as its idempotency key.
 func slowCharge(ctx context.Context, order string) error {
 	select {
 	case <-time.After(5 * time.Second):

@@ -27,7 +27,7 @@ func TestResponseSaysWhetherOrderWasCharged(t *testing.T) {
 	fail := func(_ *testing.T, node *redlatchtest.Node) error { node.Fail(nil); return nil }
 	hang := func(_ *testing.T, node *redlatchtest.Node) error { node.Hang(); return nil }
 	restart := func(_ *testing.T, node *redlatchtest.Node) error { node.Restart(); return nil }
-	decline := func(*testing.T, *redlatchtest.Node) error { return errors.New("card declined") }
+	disconnect := func(*testing.T, *redlatchtest.Node) error { return errors.New("connection reset") }
 	lockOrder := func(t *testing.T, node *redlatchtest.Node) error {
 		lease, err := redlatchtest.New(t, nil, node).Mutex("order/7").TryLock(t.Context())
 		if err == nil {
@@ -49,8 +49,8 @@ func TestResponseSaysWhetherOrderWasCharged(t *testing.T) {
 		{"Redis is down", fail, nothing, false, 503, "not charged"},
 		{"Redis hangs", hang, nothing, false, 503, "not charged"},
 		{"the lock is lost", nothing, restart, true, 500, "may have been charged"},
-		{"the charge fails", nothing, decline, true, 500, "charge failed"},
-		{"the charge fails to get a lock of its own", nothing, lockOrder, true, 500, "charge failed"},
+		{"the charge fails", nothing, disconnect, true, 500, "may have been charged"},
+		{"the charge fails to get a lock of its own", nothing, lockOrder, true, 500, "may have been charged"},
 	}
 	for _, test := range tests {
 		t.Run(test.name, func(t *testing.T) {
@@ -80,6 +80,28 @@ func TestResponseSaysWhetherOrderWasCharged(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestChargeOutlastsItsClientButNotItsTimeout(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ctx, hangUp := context.WithCancel(t.Context())
+		defer hangUp()
+		var cause error
+		s := &service{redlatchtest.New(t, nil), func(ctx context.Context, _ string) error {
+			hangUp()
+			select {
+			case <-ctx.Done():
+			case <-time.After(shutdownTimeout):
+			}
+			cause = context.Cause(ctx)
+			return cause
+		}}
+
+		s.routes().ServeHTTP(httptest.NewRecorder(), httptest.NewRequestWithContext(ctx, "POST", "/orders/7/charge", nil))
+		if !errors.Is(cause, context.DeadlineExceeded) {
+			t.Errorf("the charge ended with %v, want its own timeout", cause)
+		}
+	})
 }
 
 func TestReadinessFollowsRedis(t *testing.T) {
