@@ -154,7 +154,7 @@ func runOncePerTick(ctx context.Context, mutex *redlatch.Mutex, period time.Dura
 }
 
 func shutDown(locks *redlatch.Provider) error {
-	ctx, cancel := context.WithTimeout(context.Background(), 20*time.Second)
+	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
 	defer cancel()
 
 	err := locks.Shutdown(ctx)             // waits for the holders to finish

@@ -213,7 +213,7 @@ func TestStandbySchedulerTakesOver(t *testing.T) {
 func TestShutDownWaitsForWorkButNotForever(t *testing.T) {
 	withTwoProcesses(t, func(t *testing.T, a, _ *redlatch.Provider, _ *redlatchtest.Node) {
 		short, long := make(chan error, 1), make(chan error, 1)
-		go func() { short <- processOrder(t.Context(), a, "1", workFor(10*time.Second)) }()
+		go func() { short <- processOrder(t.Context(), a, "1", workFor(5*time.Second)) }()
 		go func() { long <- processOrder(t.Context(), a, "2", workFor(time.Hour)) }()
 		time.Sleep(time.Second)
 
