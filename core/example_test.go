@@ -30,6 +30,8 @@ func ExampleLease() {
 
 // A holder may be paused until after its lease has ended. So each holder presents its token before it reads, and
 // the database, here PostgreSQL, rejects lower ones from then on.
+//
+//	CREATE TABLE fences (name text PRIMARY KEY, token bigint NOT NULL)
 func ExampleLease_Token() {
 	ctx := context.Background()
 	lease, err := locks.Mutex("report").Lock(ctx)

@@ -7,7 +7,7 @@
 //
 // A leader's context ends before the next leader is elected. A leader that ignores its context, or whose
 // process is paused, may still work on. To be safe against that, present the lease's fencing token to the resource
-// before you read any state from it, and with each write; see [core.Lease.Token].
+// before you read any state from it, and with each write; see [github.com/redlatch/redlatch/core.Lease.Token].
 //
 // [Current] and [Watch] tell any process who the leader is.
 package election

@@ -134,7 +134,7 @@ func TestMySQLRejectsDelayedWrite(t *testing.T) {
 		db := connect(setting)
 		_, err := db.ExecContext(ctx, `
 			DROP TABLE IF EXISTS fences, notes;
-			CREATE TABLE fences (name varchar(200) PRIMARY KEY, token bigint NOT NULL, uses bigint NOT NULL);
+			CREATE TABLE fences (name varbinary(200) PRIMARY KEY, token bigint NOT NULL, uses bigint NOT NULL);
 			CREATE TABLE notes (id serial, body text)`)
 		if err != nil {
 			t.Fatal(err)
@@ -171,7 +171,12 @@ func TestRedisRejectsDelayedWrite(t *testing.T) {
 		return client.HGet(ctx, "report", "value").Scan(body)
 	})
 
-	if _, err := fences.LoadRedis(ctx, client, "report", 0); !errors.Is(err, fences.ErrNoToken) {
-		t.Errorf("a read without a token returned %v, want ErrNoToken", err)
+	for _, read := range []struct {
+		token int64
+		want  error
+	}{{0, fences.ErrNoToken}, {2, nil}, {2, nil}, {1, fences.ErrStaleToken}} {
+		if _, err := fences.LoadRedis(ctx, client, "draft", read.token); !errors.Is(err, read.want) {
+			t.Errorf("a read with the token %d returned %v, want %v", read.token, err, read.want)
+		}
 	}
 }

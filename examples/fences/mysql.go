@@ -11,10 +11,12 @@ import (
 // snapshot that all later reads see. If the fence then waits for a former holder's commit, the transaction does not see
 // that holder's update, and overwrites it.
 //
-// To end the transaction of a paused holder, set idle_transaction_timeout in MariaDB. MySQL has only wait_timeout,
-// which also closes a pool's idle connections. We have tried both, but only in MariaDB.
+// MariaDB ends the transaction of a paused holder after idle_transaction_timeout, or net_write_timeout if it is sending
+// a large result. Keep them no longer than the lock's Expiry, because each successor that gives up leaves a connection
+// waiting on the server. In place of the first, MySQL has only wait_timeout, which also closes a pool's idle
+// connections. We have tried these settings only in MariaDB.
 //
-//	CREATE TABLE fences (name varchar(200) PRIMARY KEY, token bigint NOT NULL, uses bigint NOT NULL)
+//	CREATE TABLE fences (name varbinary(200) PRIMARY KEY, token bigint NOT NULL, uses bigint NOT NULL)
 func FenceMySQL(ctx context.Context, tx *sql.Tx, lockName string, token int64) error {
 	if err := checkToken(token); err != nil {
 		return err

@@ -37,10 +37,12 @@ func Deposit(ctx context.Context, locks *redlatch.Provider, db *pgxpool.Pool, id
 
 // FencePostgres protects a whole transaction, whichever tables it reads and writes. Call it first, and roll back if
 // it fails. At REPEATABLE READ and above, it can also fail with a serialization error (SQLSTATE 40001); then start the
-// transaction again.
+// transaction again, under the same lease. With another client, such as GORM, run the same statement in its
+// transaction, and make the same two checks.
 //
 // It locks the fence's row, so a later holder waits until the transaction has ended, even if this process is paused.
-// Set idle_in_transaction_session_timeout to have the server end such a transaction.
+// The server ends such a transaction after idle_in_transaction_session_timeout, or tcp_user_timeout if it is sending a
+// large result. Both are off by default.
 //
 //	CREATE TABLE fences (name text PRIMARY KEY, token bigint NOT NULL)
 func FencePostgres(ctx context.Context, tx pgx.Tx, lockName string, token int64) error {

@@ -21,7 +21,7 @@ func LoadRedis(ctx context.Context, client redis.Scripter, key string, token int
 	}
 
 	value, err := loadScript.Run(ctx, client, []string{key}, token).Text()
-	if errors.Is(err, redis.Nil) {
+	if errors.Is(err, redis.Nil) { // the script returned false
 		return "", ErrStaleToken
 	}
 	return value, err
@@ -39,7 +39,7 @@ var saveScript = redis.NewScript(`
 // first, under the same lease.
 //
 // go-redis resends a request that gets no reply. So the value may have been saved even if the error is
-// [ErrStaleToken], and a late copy can undo a later save with the same token. Take a new lease for each update.
+// [ErrStaleToken], and a delayed duplicate can undo a later save with the same token. Take a new lease for each update.
 func SaveRedis(ctx context.Context, client redis.Scripter, key, value string, token int64) error {
 	if err := checkToken(token); err != nil {
 		return err

@@ -49,7 +49,7 @@ func testOverlappingDeposits(t *testing.T, s store, formerReadsFirst bool) {
 
 	node := &redlatchtest.Node{}
 	former := startHolder(t, s, node, formerAmount)
-	node.Restart()
+	node.Restart() // the former holder loses the lock
 	successor := startHolder(t, s, node, successorAmount)
 
 	if formerReadsFirst {
@@ -68,8 +68,13 @@ func testOverlappingDeposits(t *testing.T, s store, formerReadsFirst bool) {
 		t.Fatalf("the former holder got %v, want ErrLost", formerErr)
 	}
 
+	accepted := !errors.Is(formerErr, fences.ErrStaleToken)
+	if accepted && !formerReadsFirst {
+		t.Error("the former holder's token was accepted after its successor's read")
+	}
+
 	want := before + successorAmount
-	if accepted := !errors.Is(formerErr, fences.ErrStaleToken); accepted {
+	if accepted {
 		want += formerAmount
 	}
 	if got, err := s.balance(); err != nil || got != want {
@@ -170,7 +175,7 @@ func (pause pausingTracer) TraceQueryEnd(_ context.Context, _ *pgx.Conn, query p
 func mariaDBStore(t *testing.T) store {
 	ctx, db := t.Context(), startMariaDB(t)("")
 	_, err := db.ExecContext(ctx, `
-		CREATE TABLE fences (name varchar(200) PRIMARY KEY, token bigint NOT NULL, uses bigint NOT NULL);
+		CREATE TABLE fences (name varbinary(200) PRIMARY KEY, token bigint NOT NULL, uses bigint NOT NULL);
 		CREATE TABLE accounts (balance bigint NOT NULL);
 		INSERT INTO accounts VALUES (0)`)
 	check(t, err)

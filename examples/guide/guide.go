@@ -39,7 +39,7 @@ func processOrder(ctx context.Context, locks *redlatch.Provider, id string, char
 	case errors.Is(err, redlatch.ErrLost):
 		return fmt.Errorf("possibly charged, so check before retrying: %w", err)
 	default:
-		return err // nil, or the error of charge
+		return err // nil, or the error of charge; a charge that was canceled may still go through
 	}
 }
 

@@ -44,7 +44,7 @@ func (s *service) routes() http.Handler {
 }
 
 func (s *service) handleCharge(w http.ResponseWriter, r *http.Request) {
-	// A client that hangs up must not cancel the charge, which could then go through after the lock is released.
+	// A client that hangs up must not cancel the charge: a canceled call can still go through after the release.
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(r.Context()), chargeTimeout)
 	defer cancel()
 
