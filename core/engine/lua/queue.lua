@@ -2,7 +2,7 @@
 --
 -- queueKey is a sorted set of their IDs, scored by ticket. A new ticket is one more than the last,
 -- as in Lamport's bakery algorithm, so the order does not depend on any clock. Equal tickets are
--- ordered by ID, which is the same on every node. Readers rely on that; see turnTicket in delegate.go.
+-- ordered by ID, which is the same on every node. Readers rely on that; see turnTicket in readersturn.go.
 --
 -- waitersKey is a hash from each ID to "<expiry time> <entry>". The entry comes from the client:
 --
