@@ -1,5 +1,5 @@
-// Package guide has the code that docs/guide.md shows. Its tests run that code, and check that the documents
-// show nothing else.
+// Package guide has the code that docs/guide.md and docs/limits.md show. Its tests run that code, and check that the
+// documents show nothing else.
 package guide
 
 import (
@@ -151,6 +151,18 @@ func runOncePerTick(ctx context.Context, mutex *redlatch.Mutex, period time.Dura
 		return err
 	}
 	return lease.Run(ctx, job)
+}
+
+// lockWhenIdle lets all other waiters go first, for up to a minute.
+func lockWhenIdle(ctx context.Context, lock redlatch.Locker) (*redlatch.Lease, error) {
+	for start := time.Now(); time.Since(start) < time.Minute; {
+		lease, err := lock.TryLock(ctx)
+		if !errors.Is(err, redlatch.ErrNotAcquired) {
+			return lease, err // also if ctx has ended
+		}
+		time.Sleep(100 * time.Millisecond)
+	}
+	return lock.Lock(ctx)
 }
 
 func shutDown(locks *redlatch.Provider) error {

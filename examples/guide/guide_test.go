@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -222,5 +223,75 @@ func TestShutDownWaitsForWorkButNotForever(t *testing.T) {
 		if err := <-long; !errors.Is(err, redlatch.ErrClosed) {
 			t.Errorf("the long job returned %v, want ErrClosed", err)
 		}
+	})
+}
+
+func TestShortRequestsSucceedBesideAJobThatYields(t *testing.T) {
+	type lockFunc = func(context.Context, redlatch.Locker) (*redlatch.Lease, error)
+	countTimeouts := func(lock lockFunc) int64 {
+		var timeouts atomic.Int64
+		withTwoProcesses(t, func(t *testing.T, job, server *redlatch.Provider, _ *redlatchtest.Node) {
+			var requests sync.WaitGroup
+			defer requests.Wait()
+			for i := range 400 {
+				requests.Go(func() {
+					time.Sleep(time.Duration(i) * 47 * time.Millisecond) // out of step with the job's attempts
+					mutex := redlatch.Within(server.Mutex("stock"), 3*time.Second)
+					if redlatch.Do(t.Context(), mutex, workFor(10*time.Millisecond)) != nil {
+						timeouts.Add(1)
+					}
+				})
+			}
+
+			start := time.Now()
+			for range 20 {
+				lease, err := lock(t.Context(), job.Mutex("stock"))
+				if err != nil {
+					t.Fatal(err)
+				}
+				check(t, lease.Run(t.Context(), workFor(500*time.Millisecond)))
+			}
+			if took := time.Since(start); took > 18*time.Second { // it must not wait for the last request
+				t.Errorf("the job took %v for 10 s of work", took)
+			}
+		})
+		return timeouts.Load()
+	}
+
+	lockInTurn := func(ctx context.Context, lock redlatch.Locker) (*redlatch.Lease, error) { return lock.Lock(ctx) }
+	if countTimeouts(lockInTurn) == 0 {
+		t.Error("no request timed out beside a job that does not yield")
+	}
+	if got := countTimeouts(lockWhenIdle); got != 0 {
+		t.Errorf("%d requests timed out beside a job that yields", got)
+	}
+}
+
+func TestJobYieldsUntilItsContextEndsOrForAMinute(t *testing.T) {
+	withTwoProcesses(t, func(t *testing.T, job, server *redlatch.Provider, _ *redlatchtest.Node) {
+		var requests sync.WaitGroup
+		defer requests.Wait()
+		for range 90 {
+			requests.Go(func() { check(t, redlatch.Do(t.Context(), server.Mutex("stock"), workFor(time.Second))) })
+		}
+		synctest.Wait()
+
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		start := time.Now()
+		_, err := lockWhenIdle(ctx, job.Mutex("stock"))
+		if took := time.Since(start); !errors.Is(err, context.DeadlineExceeded) || took > 2*time.Second {
+			t.Errorf("got %v after %v, want the context's error after a second", err, took)
+		}
+
+		start = time.Now()
+		lease, err := lockWhenIdle(t.Context(), job.Mutex("stock"))
+		if err != nil {
+			t.Fatal(err)
+		}
+		if took := time.Since(start); took < time.Minute || took > 65*time.Second {
+			t.Errorf("got the lock after %v, want just over a minute", took)
+		}
+		check(t, lease.Release(t.Context()))
 	})
 }

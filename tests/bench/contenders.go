@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"strings"
 	"time"
@@ -85,7 +86,11 @@ var redlatchVariants = []contender{
 // writeLock is the rival of redlatchReadLock.
 var writeLock = contender{"redlatch write lock", connectRedlatch(clients.GoRedis, lockForWriting)}
 
-var allContenders = slices.Concat(mutexContenders, redlatchVariants, sharedContenders, []contender{writeLock})
+var yieldingJob = contender{"redlatch, yielding", connectRedlatch(clients.GoRedis, lockWhenIdle)}
+
+var allContenders = slices.Concat(
+	mutexContenders, redlatchVariants, sharedContenders, []contender{writeLock, yieldingJob},
+)
 
 func (c contender) isPeer() bool {
 	return !strings.HasPrefix(c.name, "redlatch") && !strings.HasPrefix(c.name, "bare")
@@ -127,6 +132,19 @@ func lockMutexAndReadToken(ctx context.Context, p *redlatch.Provider, name strin
 
 func lockWithFixedTTL(ctx context.Context, p *redlatch.Provider, name string) (lease, error) {
 	return p.Mutex(name).With(redlatch.LockOptions{TTL: redlatchTTL}).Lock(ctx)
+}
+
+// lockWhenIdle is the loop that docs/limits.md recommends for a batch job.
+func lockWhenIdle(ctx context.Context, p *redlatch.Provider, name string) (lease, error) {
+	mutex := p.Mutex(name)
+	for start := time.Now(); time.Since(start) < time.Minute; {
+		held, err := mutex.TryLock(ctx)
+		if !errors.Is(err, redlatch.ErrNotAcquired) {
+			return held, err
+		}
+		time.Sleep(100 * time.Millisecond)
+	}
+	return mutex.Lock(ctx)
 }
 
 func lockForReading(ctx context.Context, p *redlatch.Provider, name string) (lease, error) {

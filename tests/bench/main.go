@@ -37,6 +37,7 @@ var sections = []section{
 	{"handover", (*bench).handOver},
 	{"waiting", (*bench).waiting},
 	{"batch", (*bench).besideBatchJobs},
+	{"yield", (*bench).besideYieldingJob},
 	{"held", (*bench).heldLeases},
 	{"faults", (*bench).faults},
 }

@@ -87,27 +87,40 @@ type batchLoad struct {
 	maxWait             time.Duration
 }
 
-func (b *bench) besideBatchJobs(ctx context.Context) string {
-	const batchHold, maxWait = 500 * time.Millisecond, 3 * time.Second
-	measure := func(title string, contenders []contender, l batchLoad) []column {
-		r := b.measureBesideBatch(ctx, contenders, l)
-		return []column{
-			{fmt.Sprintf("%s: failed of %s", title, withCommas(float64(l.requests))), r, failedRequests},
-			{"p50, ms", r, medianWait},
-			{"Job's grants", r, batchGrants},
-		}
-	}
+const requestMaxWait = 3 * time.Second
 
+var mutexBatch = batchLoad{hold: 500 * time.Millisecond, requests: 400, perSecond: 20, maxWait: requestMaxWait}
+
+func (b *bench) besideBatchJobs(ctx context.Context) string {
 	mutexes := slices.Concat(contendersNamed(libraries...), contendersNamed(redlatchFixedTTL))
-	batch := batchLoad{hold: batchHold, requests: 400, perSecond: 20, maxWait: maxWait}
-	columns := measure("No pause", mutexes, batch)
-	batch.pause = batchHold
-	columns = append(columns, measure("With a pause", mutexes, batch)...)
+	batch := mutexBatch
+	columns := b.batchColumns(ctx, "No pause", mutexes, batch)
+	batch.pause = batch.hold
+	columns = append(columns, b.batchColumns(ctx, "With a pause", mutexes, batch)...)
 
 	readers := contendersNamed(redlatchReadLock)
-	importer := batchLoad{contender: writeLock.name, hold: time.Second, requests: 2000, perSecond: 200, maxWait: maxWait}
+	importer := batchLoad{
+		contender: writeLock.name, hold: time.Second, requests: 2000, perSecond: 200, maxWait: requestMaxWait,
+	}
 	return comparisonTable(mutexes, "", columns...) + "\n" +
-		comparisonTable(readers, "", measure("Import", readers, importer)...)
+		comparisonTable(readers, "", b.batchColumns(ctx, "Import", readers, importer)...)
+}
+
+// The other libraries have no queue, so a job cannot yield to their waiters.
+func (b *bench) besideYieldingJob(ctx context.Context) string {
+	mutexes := contendersNamed(redlatchGoRedis, redlatchFixedTTL)
+	batch := mutexBatch
+	batch.contender = yieldingJob.name
+	return comparisonTable(mutexes, "", b.batchColumns(ctx, "The job yields", mutexes, batch)...)
+}
+
+func (b *bench) batchColumns(ctx context.Context, title string, contenders []contender, batch batchLoad) []column {
+	r := b.measureBesideBatch(ctx, contenders, batch)
+	return []column{
+		{fmt.Sprintf("%s: failed of %s", title, withCommas(float64(batch.requests))), r, failedRequests},
+		{"p50, ms", r, medianWait},
+		{"Job's grants", r, batchGrants},
+	}
 }
 
 func (b *bench) measureBesideBatch(ctx context.Context, contenders []contender, batch batchLoad) results {
