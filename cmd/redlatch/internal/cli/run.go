@@ -48,6 +48,9 @@ const runExamples = `  redlatch run -n report -- ./report.sh   # skip it if it i
 const (
 	defaultKillAfter = 5 * time.Second
 	defaultLinger    = 5 * time.Second
+
+	// maxPollInterval bounds the time for which Ctrl-C reaches no process after the command has left its group.
+	maxPollInterval = 300 * time.Millisecond
 )
 
 // A job is a command that is to run under a lock.
@@ -201,7 +204,7 @@ func (a *app) run(ctx context.Context, j *job) error {
 		Lock:         j.name,
 		Command:      j.command,
 		KillAfter:    j.killAfter,
-		PollInterval: expiry / 100,
+		PollInterval: min(expiry/100, maxPollInterval),
 		Linger:       j.linger,
 		LeaveRunning: j.leaveRunning,
 	}, commandEnvironment(j.name, request))

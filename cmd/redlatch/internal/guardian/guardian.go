@@ -30,7 +30,7 @@ type Config struct {
 	// SIGTERM and SIGKILL.
 	KillAfter time.Duration
 
-	// PollInterval is how often the holder checks whether the deadline has moved.
+	// PollInterval is how often the holder checks whether the deadline has moved, or its job's process group is empty.
 	PollInterval time.Duration
 
 	// Linger is how long the processes that the command leaves running have to finish, before they get SIGTERM.
