@@ -75,7 +75,7 @@ func SignalNamed(name string) (os.Signal, bool) {
 	return sig, sig != 0
 }
 
-// ProcessExists reports whether there is a process with the given ID.
+// ProcessExists reports whether there is a process with the given ID. A negative ID stands for a process group.
 func ProcessExists(pid int) bool { return syscall.Kill(pid, 0) != syscall.ESRCH }
 
 // Raise kills the calling process with sig. It returns if the process is the first of a container, which the
