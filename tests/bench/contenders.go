@@ -86,6 +86,7 @@ var redlatchVariants = []contender{
 // writeLock is the rival of redlatchReadLock.
 var writeLock = contender{"redlatch write lock", connectRedlatch(clients.GoRedis, lockForWriting)}
 
+// yieldingJob is a batch job that lets other waiters go first.
 var yieldingJob = contender{"redlatch, yielding", connectRedlatch(clients.GoRedis, lockWhenIdle)}
 
 var allContenders = slices.Concat(

@@ -106,7 +106,7 @@ func (b *bench) besideBatchJobs(ctx context.Context) string {
 		comparisonTable(readers, "", b.batchColumns(ctx, "Import", readers, importer)...)
 }
 
-// The other libraries have no queue, so a job cannot yield to their waiters.
+// besideYieldingJob leaves out the other libraries, which have no queue that a job could yield to.
 func (b *bench) besideYieldingJob(ctx context.Context) string {
 	mutexes := contendersNamed(redlatchGoRedis, redlatchFixedTTL)
 	batch := mutexBatch
