@@ -2,6 +2,7 @@ package fences
 
 import (
 	"context"
+	"fmt"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
@@ -12,9 +13,9 @@ import (
 // Deposit reads an account's balance, adds to it, and writes it back. It may have committed even if it returns an
 // error, for example if ctx ends or the lock is lost during the commit.
 //
-//	CREATE TABLE accounts (id text PRIMARY KEY, balance bigint NOT NULL)
-func Deposit(ctx context.Context, locks *redlatch.Provider, db *pgxpool.Pool, id string, amount int64) error {
-	lease, err := locks.Mutex("account/" + id).Lock(ctx)
+//	CREATE TABLE accounts (id bigint PRIMARY KEY, balance bigint NOT NULL)
+func Deposit(ctx context.Context, locks *redlatch.Provider, db *pgxpool.Pool, id, amount int64) error {
+	lease, err := locks.Mutex(fmt.Sprintf("account/%d", id)).Lock(ctx)
 	if err != nil {
 		return err
 	}

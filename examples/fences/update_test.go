@@ -133,8 +133,8 @@ func postgresStore(t *testing.T) store {
 	ctx, db := t.Context(), startPostgres(t)
 	_, err := db.Exec(ctx, `
 		CREATE TABLE fences (name text PRIMARY KEY, token bigint NOT NULL);
-		CREATE TABLE accounts (id text PRIMARY KEY, balance bigint NOT NULL);
-		INSERT INTO accounts VALUES ('ada', 0)`)
+		CREATE TABLE accounts (id bigint PRIMARY KEY, balance bigint NOT NULL);
+		INSERT INTO accounts VALUES (7, 0)`)
 	check(t, err)
 
 	return store{
@@ -146,7 +146,7 @@ func postgresStore(t *testing.T) store {
 				return err
 			}
 			defer traced.Close()
-			return fences.Deposit(ctx, locks, traced, "ada", amount)
+			return fences.Deposit(ctx, locks, traced, 7, amount)
 		},
 		balance: func() (balance int64, err error) {
 			err = db.QueryRow(ctx, "SELECT balance FROM accounts").Scan(&balance)

@@ -29,8 +29,8 @@ func newProvider(clients ...*redis.Client) (*redlatch.Provider, error) {
 	return redlatch.New(&redlatch.Options{KeyPrefix: "lock:", Observer: observe.Log(nil)}, nodes...)
 }
 
-func processOrder(ctx context.Context, locks *redlatch.Provider, id string, charge Work) error {
-	mutex := redlatch.Within(locks.Mutex("order/"+id), 2*time.Second)
+func processOrder(ctx context.Context, locks *redlatch.Provider, id int64, charge Work) error {
+	mutex := redlatch.Within(locks.Mutex(fmt.Sprintf("order/%d", id)), 2*time.Second)
 	err := redlatch.Do(ctx, mutex, charge)
 
 	switch {

@@ -71,12 +71,12 @@ func timeConcurrently(t *testing.T, calls ...func() error) int {
 
 func TestProcessOrderSaysWhetherToRetry(t *testing.T) {
 	withTwoProcesses(t, func(t *testing.T, a, b *redlatch.Provider, node *redlatchtest.Node) {
-		check(t, processOrder(t.Context(), a, "7", func(context.Context) error {
-			wantMessage(t, processOrder(t.Context(), b, "7", succeed), "safe to retry")
+		check(t, processOrder(t.Context(), a, 7, func(context.Context) error {
+			wantMessage(t, processOrder(t.Context(), b, 7, succeed), "safe to retry")
 			return nil
 		}))
 
-		err := processOrder(t.Context(), a, "7", func(context.Context) error {
+		err := processOrder(t.Context(), a, 7, func(context.Context) error {
 			node.Restart()
 			return nil
 		})
@@ -214,8 +214,8 @@ func TestStandbySchedulerTakesOver(t *testing.T) {
 func TestShutDownWaitsForWorkButNotForever(t *testing.T) {
 	withTwoProcesses(t, func(t *testing.T, a, _ *redlatch.Provider, _ *redlatchtest.Node) {
 		short, long := make(chan error, 1), make(chan error, 1)
-		go func() { short <- processOrder(t.Context(), a, "1", workFor(5*time.Second)) }()
-		go func() { long <- processOrder(t.Context(), a, "2", workFor(time.Hour)) }()
+		go func() { short <- processOrder(t.Context(), a, 1, workFor(5*time.Second)) }()
+		go func() { long <- processOrder(t.Context(), a, 2, workFor(time.Hour)) }()
 		time.Sleep(time.Second)
 
 		wantMessage(t, shutDown(a), "still in use")

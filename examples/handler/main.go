@@ -9,11 +9,13 @@ import (
 	"context"
 	"errors"
 	"flag"
+	"fmt"
 	"log"
 	"net"
 	"net/http"
 	"os"
 	"os/signal"
+	"strconv"
 	"syscall"
 	"time"
 
@@ -33,7 +35,7 @@ const (
 
 type service struct {
 	locks  *redlatch.Provider
-	charge func(ctx context.Context, order string) error
+	charge func(ctx context.Context, order int64) error
 }
 
 func (s *service) routes() http.Handler {
@@ -44,15 +46,21 @@ func (s *service) routes() http.Handler {
 }
 
 func (s *service) handleCharge(w http.ResponseWriter, r *http.Request) {
+	// As text, "7" and "07" would be two locks for one order.
+	order, err := strconv.ParseInt(r.PathValue("order"), 10, 64)
+	if err != nil {
+		http.Error(w, "the order must be a number", http.StatusBadRequest)
+		return
+	}
+
 	// A client that hangs up must not cancel the charge: a canceled call can still go through after the release.
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(r.Context()), chargeTimeout)
 	defer cancel()
 
-	order := r.PathValue("order")
-	mutex := redlatch.Within(s.locks.Mutex("order/"+order), lockWait)
-	err := redlatch.Do(ctx, mutex, func(ctx context.Context) error { return s.charge(ctx, order) })
+	mutex := redlatch.Within(s.locks.Mutex(fmt.Sprintf("order/%d", order)), lockWait)
+	err = redlatch.Do(ctx, mutex, func(ctx context.Context) error { return s.charge(ctx, order) })
 	if err != nil {
-		log.Printf("order %q: %v", order, err)
+		log.Printf("order %d: %v", order, err)
 	}
 
 	// Only ErrNotRun proves that nothing was charged. A charge that has returned an error may still go through.
@@ -130,10 +138,10 @@ func run(listenAddr, redisAddr string) error {
 // slowCharge stands for a call to a payment provider. It takes long enough for a second request to conflict.
 //
 // A timeout or a lost lock can still abandon the call in flight, so a real one sends the order as its idempotency key.
-func slowCharge(ctx context.Context, order string) error {
+func slowCharge(ctx context.Context, order int64) error {
 	select {
 	case <-time.After(5 * time.Second):
-		log.Printf("charged order %q", order)
+		log.Printf("charged order %d", order)
 		return nil
 	case <-ctx.Done():
 		return context.Cause(ctx)

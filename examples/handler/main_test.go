@@ -56,7 +56,7 @@ func TestResponseSaysWhetherOrderWasCharged(t *testing.T) {
 		t.Run(test.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				node, called := &redlatchtest.Node{}, false
-				s := &service{redlatchtest.New(t, nil, node), func(context.Context, string) error {
+				s := &service{redlatchtest.New(t, nil, node), func(context.Context, int64) error {
 					called = true
 					return test.during(t, node)
 				}}
@@ -82,12 +82,30 @@ func TestResponseSaysWhetherOrderWasCharged(t *testing.T) {
 	}
 }
 
+func TestOrderHasOneLockHoweverItIsSpelled(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := &service{redlatchtest.New(t, nil), slowCharge}
+		first := make(chan int)
+		go func() { first <- request(s, "POST", "/orders/7/charge").Code }()
+		synctest.Wait()
+
+		for order, want := range map[string]int{"07": 409, "+7": 409, "7.0": 400} {
+			if got := request(s, "POST", "/orders/"+order+"/charge").Code; got != want {
+				t.Errorf("order %s got %d while order 7 was being charged, want %d", order, got, want)
+			}
+		}
+		if got := <-first; got != 204 {
+			t.Errorf("order 7 got %d, want 204", got)
+		}
+	})
+}
+
 func TestChargeOutlastsItsClientButNotItsTimeout(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, hangUp := context.WithCancel(t.Context())
 		defer hangUp()
 		var cause error
-		s := &service{redlatchtest.New(t, nil), func(ctx context.Context, _ string) error {
+		s := &service{redlatchtest.New(t, nil), func(ctx context.Context, _ int64) error {
 			hangUp()
 			select {
 			case <-ctx.Done():
@@ -131,7 +149,7 @@ func TestShutdownLetsChargeFinish(t *testing.T) {
 	}
 
 	ctx, terminate := context.WithCancel(t.Context())
-	s := &service{redlatchtest.New(t, nil), func(ctx context.Context, _ string) error {
+	s := &service{redlatchtest.New(t, nil), func(ctx context.Context, _ int64) error {
 		terminate()
 		time.Sleep(200 * time.Millisecond)
 		return context.Cause(ctx)
