@@ -2,7 +2,8 @@
 // example because its process was paused. No lock can prevent such a write, but the resource can.
 //
 // A holder presents its fencing token before it reads. The database stores the highest token that it has seen, and from
-// then on rejects lower ones. [Deposit] shows the whole recipe. The functions are meant to be copied and adapted.
+// then on rejects lower ones. [Deposit] shows the whole recipe, and [Transfer] applies it to two locks. The functions
+// are meant to be copied and adapted.
 //
 // Never delete a stored token. A delayed write would find nothing to compare with, and bring the data back.
 package fences

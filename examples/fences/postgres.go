@@ -1,8 +1,10 @@
 package fences
 
 import (
+	"cmp"
 	"context"
 	"fmt"
+	"slices"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
@@ -13,7 +15,9 @@ import (
 // Deposit reads an account's balance, adds to it, and writes it back. It may have committed even if it returns an
 // error, for example if ctx ends or the lock is lost during the commit.
 //
-//	CREATE TABLE accounts (id bigint PRIMARY KEY, balance bigint NOT NULL)
+// The table's constraint also rejects a balance that has overflowed.
+//
+//	CREATE TABLE accounts (id bigint PRIMARY KEY, balance bigint NOT NULL CHECK (balance >= 0))
 func Deposit(ctx context.Context, locks *redlatch.Provider, db *pgxpool.Pool, id, amount int64) error {
 	lease, err := locks.Mutex(fmt.Sprintf("account/%d", id)).Lock(ctx)
 	if err != nil {
@@ -31,6 +35,56 @@ func Deposit(ctx context.Context, locks *redlatch.Provider, db *pgxpool.Pool, id
 				return err
 			}
 			_, err = tx.Exec(ctx, "UPDATE accounts SET balance = $2 WHERE id = $1", id, balance+amount)
+			return err
+		})
+	})
+}
+
+// Transfer moves money from one account to another, under the same locks as [Deposit]. It too may have committed even
+// if it returns an error.
+func Transfer(ctx context.Context, locks *redlatch.Provider, db *pgxpool.Pool, from, to, amount int64) error {
+	if from == to { // LockAll allows that, and the second write would create money
+		return fmt.Errorf("cannot transfer from account %d to itself", from)
+	}
+	if amount <= 0 {
+		return fmt.Errorf("cannot transfer %d; the amount must be positive", amount)
+	}
+
+	both, err := redlatch.LockAll(ctx,
+		locks.Mutex(fmt.Sprintf("account/%d", from)), locks.Mutex(fmt.Sprintf("account/%d", to)))
+	if err != nil {
+		return err
+	}
+
+	// Each fence locks a row. Taking them in the order of the names avoids a deadlock with a former holder.
+	leases := both.Members()
+	slices.SortFunc(leases, func(a, b *redlatch.Lease) int { return cmp.Compare(a.Name(), b.Name()) })
+
+	return both.Run(ctx, func(ctx context.Context) error {
+		return pgx.BeginFunc(ctx, db, func(tx pgx.Tx) error { // changes both rows or neither
+			for _, lease := range leases {
+				if err := FencePostgres(ctx, tx, lease.Name(), lease.Token()); err != nil { // before any read
+					return err
+				}
+			}
+
+			const read = "SELECT balance FROM accounts WHERE id = $1"
+			var fromBalance, toBalance int64
+			if err := tx.QueryRow(ctx, read, from).Scan(&fromBalance); err != nil {
+				return err
+			}
+			if err := tx.QueryRow(ctx, read, to).Scan(&toBalance); err != nil {
+				return err
+			}
+			if fromBalance < amount {
+				return fmt.Errorf("account %d has less than %d", from, amount)
+			}
+
+			const write = "UPDATE accounts SET balance = $2 WHERE id = $1"
+			if _, err := tx.Exec(ctx, write, from, fromBalance-amount); err != nil {
+				return err
+			}
+			_, err := tx.Exec(ctx, write, to, toBalance+amount)
 			return err
 		})
 	})

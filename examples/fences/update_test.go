@@ -92,11 +92,14 @@ type holder struct {
 	result chan error
 }
 
+// newUnawareProvider returns a provider whose holders, like a paused process, do not notice that they have lost a lock.
+func newUnawareProvider(t *testing.T, node *redlatchtest.Node) *redlatch.Provider {
+	return redlatchtest.New(t, &redlatch.Options{Expiry: time.Hour, DisableLossChecks: true}, node)
+}
+
 // startHolder returns once the holder has acquired the lock.
 func startHolder(t *testing.T, s store, node *redlatchtest.Node, amount int64) *holder {
-	// Like a paused process, the holder does not notice that it has lost the lock.
-	locks := redlatchtest.New(t, &redlatch.Options{Expiry: time.Hour, DisableLossChecks: true}, node)
-
+	locks := newUnawareProvider(t, node)
 	h := &holder{t: t, store: s, resume: make(chan struct{}, 2), result: make(chan error, 1)}
 	t.Cleanup(func() { close(h.resume) })
 	go func() {
@@ -131,11 +134,7 @@ func (h *holder) wait() error { return <-h.result }
 
 func postgresStore(t *testing.T) store {
 	ctx, db := t.Context(), startPostgres(t)
-	_, err := db.Exec(ctx, `
-		CREATE TABLE fences (name text PRIMARY KEY, token bigint NOT NULL);
-		CREATE TABLE accounts (id bigint PRIMARY KEY, balance bigint NOT NULL);
-		INSERT INTO accounts VALUES (7, 0)`)
-	check(t, err)
+	createAccounts(t, db)
 
 	return store{
 		deposit: func(ctx context.Context, locks *redlatch.Provider, amount int64, pause func()) error {
@@ -146,17 +145,33 @@ func postgresStore(t *testing.T) store {
 				return err
 			}
 			defer traced.Close()
-			return fences.Deposit(ctx, locks, traced, 7, amount)
+			return fences.Deposit(ctx, locks, traced, ada, amount)
 		},
 		balance: func() (balance int64, err error) {
-			err = db.QueryRow(ctx, "SELECT balance FROM accounts").Scan(&balance)
+			err = db.QueryRow(ctx, "SELECT balance FROM accounts WHERE id = $1", ada).Scan(&balance)
 			return balance, err
 		},
-		hasWaiter: func() (found bool, err error) {
-			err = db.QueryRow(ctx, "SELECT count(*) > 0 FROM pg_locks WHERE NOT granted").Scan(&found)
-			return found, err
-		},
+		hasWaiter: func() (bool, error) { return postgresHasWaiter(ctx, db) },
 	}
+}
+
+// These are the IDs of the accounts in PostgreSQL.
+const ada, grace = 1, 2
+
+// createAccounts creates the examples' tables anew, with a balance of 100 in each account.
+func createAccounts(t *testing.T, db *pgxpool.Pool) {
+	_, err := db.Exec(t.Context(), `
+		DROP TABLE IF EXISTS fences, accounts;
+		CREATE TABLE fences (name text PRIMARY KEY, token bigint NOT NULL);
+		CREATE TABLE accounts (id bigint PRIMARY KEY, balance bigint NOT NULL CHECK (balance >= 0))`)
+	check(t, err)
+	_, err = db.Exec(t.Context(), "INSERT INTO accounts VALUES ($1, 100), ($2, 100)", ada, grace)
+	check(t, err)
+}
+
+func postgresHasWaiter(ctx context.Context, db *pgxpool.Pool) (found bool, err error) {
+	err = db.QueryRow(ctx, "SELECT count(*) > 0 FROM pg_locks WHERE NOT granted").Scan(&found)
+	return found, err
 }
 
 // A pausingTracer is called after each BEGIN and SELECT, so that the guide's example can be tested as it is.

@@ -77,14 +77,6 @@ func printJob(ctx context.Context, locks *redlatch.Provider, printOn func(contex
 	})
 }
 
-func transfer(ctx context.Context, locks *redlatch.Provider, from, to string, move Work) error {
-	both, err := redlatch.LockAll(ctx, locks.Mutex("account/"+from), locks.Mutex("account/"+to))
-	if err != nil {
-		return err
-	}
-	return both.Run(ctx, move)
-}
-
 func renderReport(ctx context.Context, locks *redlatch.Provider, render func(context.Context, int64) error) error {
 	lease, err := locks.Mutex("report").Lock(ctx)
 	if err != nil {

@@ -142,17 +142,6 @@ func TestConcurrentPrintJobsGetDifferentPrinters(t *testing.T) {
 	})
 }
 
-func TestOppositeTransfersTakeTurns(t *testing.T) {
-	withTwoProcesses(t, func(t *testing.T, a, b *redlatch.Provider, _ *redlatchtest.Node) {
-		seconds := timeConcurrently(t,
-			func() error { return transfer(t.Context(), a, "ada", "grace", workFor(time.Second)) },
-			func() error { return transfer(t.Context(), b, "grace", "ada", workFor(time.Second)) })
-		if seconds != 2 {
-			t.Errorf("took %d s, want 2", seconds)
-		}
-	})
-}
-
 func TestReportIsRenderedUnderBothLocks(t *testing.T) {
 	withTwoProcesses(t, func(t *testing.T, a, b *redlatch.Provider, node *redlatchtest.Node) {
 		err := renderReport(t.Context(), a, func(ctx context.Context, token int64) error {

@@ -1,0 +1,149 @@
+//go:build unix
+
+package fences_test
+
+import (
+	"context"
+	"errors"
+	"math"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgxpool"
+
+	"github.com/redlatch/redlatch"
+	"github.com/redlatch/redlatch/examples/fences"
+	"github.com/redlatch/redlatch/redlatchtest"
+)
+
+// The deposit arrives between the transfer's reads and its writes. Only that account's fence makes it wait.
+func TestTransferDoesNotOverwriteALaterHoldersDeposit(t *testing.T) {
+	t.Parallel()
+	db := startPostgres(t)
+
+	for account, want := range map[int64][]int64{ada: {91, 110}, grace: {90, 111}} {
+		createAccounts(t, db)
+		loseLocksDuringTransfer(t, db, "UPDATE accounts", 1, func(locks *redlatch.Provider) error {
+			return fences.Deposit(t.Context(), locks, db, account, 1)
+		})
+		wantBalances(t, db, want...)
+	}
+}
+
+// The second transfer begins when the first has presented one of its two tokens.
+func TestOppositeTransfersDoNotDeadlockAtTheFences(t *testing.T) {
+	t.Parallel()
+	db := startPostgres(t)
+	createAccounts(t, db)
+
+	loseLocksDuringTransfer(t, db, "INSERT INTO fences", 2, func(locks *redlatch.Provider) error {
+		return fences.Transfer(t.Context(), locks, db, grace, ada, 1)
+	})
+	wantBalances(t, db, 91, 109)
+}
+
+func TestTransferThatIsCanceledBetweenItsWritesChangesNothing(t *testing.T) {
+	t.Parallel()
+	db := startPostgres(t)
+	createAccounts(t, db)
+
+	ctx, hangUp := context.WithCancel(t.Context())
+	defer hangUp()
+	interrupted := beforeStatement(t, db, "UPDATE accounts", 2, hangUp)
+
+	err := fences.Transfer(ctx, redlatchtest.New(t, nil), interrupted, ada, grace, 10)
+	if !errors.Is(err, context.Canceled) {
+		t.Errorf("got %v, want the cancellation", err)
+	}
+	wantBalances(t, db, 100, 100)
+}
+
+func TestBadTransfersAreRejected(t *testing.T) {
+	t.Parallel()
+	db, locks := startPostgres(t), redlatchtest.New(t, nil)
+	createAccounts(t, db)
+
+	const unknown, rich = 3, math.MaxInt64
+	check(t, fences.Deposit(t.Context(), locks, db, grace, rich-100))
+
+	for _, test := range []struct {
+		from, to, amount int64
+		want             string
+	}{
+		{ada, ada, 10, "to itself"},
+		{grace, ada, -10, "must be positive"},
+		{ada, grace, 101, "less than 101"},
+		{ada, unknown, 10, "no rows"},
+		{ada, grace, 10, "check constraint"}, // grace's balance overflows
+	} {
+		err := fences.Transfer(t.Context(), locks, db, test.from, test.to, test.amount)
+		if err == nil || !strings.Contains(err.Error(), test.want) {
+			t.Errorf("%+v: got %v", test, err)
+		}
+		wantBalances(t, db, 100, rich)
+	}
+}
+
+// loseLocksDuringTransfer transfers 10 from ada to grace. Before the nth statement that contains text, the transfer
+// loses its locks, and is paused until successor has finished or is waiting for a row.
+func loseLocksDuringTransfer(
+	t *testing.T, db *pgxpool.Pool, text string, n int, successor func(*redlatch.Provider) error,
+) {
+	node, result := &redlatchtest.Node{}, make(chan error, 1)
+	paused := beforeStatement(t, db, text, n, func() {
+		node.Restart()
+		locks := redlatchtest.New(t, nil, node)
+		go func() { result <- successor(locks) }()
+
+		for isWaiting := false; !isWaiting && len(result) == 0; {
+			var err error
+			isWaiting, err = postgresHasWaiter(t.Context(), db)
+			check(t, err)
+		}
+	})
+
+	err := fences.Transfer(t.Context(), newUnawareProvider(t, node), paused, ada, grace, 10)
+	if !errors.Is(err, redlatch.ErrLost) {
+		t.Fatalf("the former holder got %v, want ErrLost", err)
+	}
+	check(t, <-result)
+}
+
+// beforeStatement returns another pool for db's server, which calls f before the nth statement that contains text.
+func beforeStatement(t *testing.T, db *pgxpool.Pool, text string, n int, f func()) *pgxpool.Pool {
+	config := db.Config()
+	config.ConnConfig.Tracer = statementTracer(func(statement string) {
+		if !strings.Contains(statement, text) {
+			return
+		}
+		if n--; n == 0 {
+			f()
+		}
+	})
+
+	traced, err := pgxpool.NewWithConfig(t.Context(), config)
+	check(t, err)
+	t.Cleanup(traced.Close)
+	return traced
+}
+
+// A statementTracer is called before each statement is sent.
+type statementTracer func(statement string)
+
+func (f statementTracer) TraceQueryStart(ctx context.Context, _ *pgx.Conn, q pgx.TraceQueryStartData) context.Context {
+	f(q.SQL)
+	return ctx
+}
+
+func (statementTracer) TraceQueryEnd(context.Context, *pgx.Conn, pgx.TraceQueryEndData) {}
+
+func wantBalances(t *testing.T, db *pgxpool.Pool, want ...int64) {
+	t.Helper()
+	var got []int64
+	check(t, db.QueryRow(t.Context(), "SELECT array_agg(balance ORDER BY id) FROM accounts").Scan(&got))
+	if !slices.Equal(got, want) {
+		t.Errorf("the balances are %d, want %d", got, want)
+	}
+}
