@@ -55,10 +55,10 @@ func TestDocumentsQuoteCompiledCode(t *testing.T) {
 		"docs/adapters.md":          {"conformance/internal/example", "conformance/redistest"},
 		"docs/clients.md":           {"adapters/*", "tests/servers"},
 		"docs/guide.md":             {"examples/guide", "examples/fences"},
-		"docs/limits.md":            {"examples/guide"},
 		"docs/migrate.md":           {"examples/migrate"},
 		"docs/monitoring.md":        {"examples/monitoring"},
 		"docs/testing-your-code.md": {"examples/guide"},
+		"docs/troubleshooting.md":   {"examples/guide"},
 	}
 	unindent := strings.NewReplacer("\t", "").Replace
 

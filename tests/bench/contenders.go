@@ -135,7 +135,7 @@ func lockWithFixedTTL(ctx context.Context, p *redlatch.Provider, name string) (l
 	return p.Mutex(name).With(redlatch.LockOptions{TTL: redlatchTTL}).Lock(ctx)
 }
 
-// lockWhenIdle is the loop that docs/limits.md recommends for a batch job.
+// lockWhenIdle is the loop that docs/troubleshooting.md recommends for a batch job.
 func lockWhenIdle(ctx context.Context, p *redlatch.Provider, name string) (lease, error) {
 	mutex := p.Mutex(name)
 	for start := time.Now(); time.Since(start) < time.Minute; {
