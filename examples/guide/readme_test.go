@@ -84,7 +84,9 @@ const fragmentProgram = `package main
 import (
 	"context"
 	"errors"
+	"fmt"
 	"log"
+	"time"
 
 	"github.com/redis/go-redis/v9"
 
@@ -99,7 +101,7 @@ var (
 
 	locks, err = redlatch.New(nil, goredis.New(client1))
 
-	_ = errors.Is // not every fragment uses the package
+	_, _, _ = errors.Is, fmt.Errorf, time.Second // not every fragment uses these packages
 )
 
 func fragment(ctx context.Context, work func(context.Context) error) error {
