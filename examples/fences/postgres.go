@@ -15,10 +15,12 @@ import (
 // Deposit reads an account's balance, adds to it, and writes it back. It may have committed even if it returns an
 // error, for example if ctx ends or the lock is lost during the commit.
 //
-// The table's constraint also rejects a balance that has overflowed.
-//
 //	CREATE TABLE accounts (id bigint PRIMARY KEY, balance bigint NOT NULL CHECK (balance >= 0))
 func Deposit(ctx context.Context, locks *redlatch.Provider, db *pgxpool.Pool, id, amount int64) error {
+	if amount <= 0 {
+		return fmt.Errorf("cannot deposit %d; the amount must be positive", amount)
+	}
+
 	lease, err := locks.Mutex(fmt.Sprintf("account/%d", id)).Lock(ctx)
 	if err != nil {
 		return err
@@ -34,6 +36,8 @@ func Deposit(ctx context.Context, locks *redlatch.Provider, db *pgxpool.Pool, id
 			if err != nil {
 				return err
 			}
+
+			// The table needs CHECK (balance >= 0), which rejects a sum that has overflowed.
 			_, err = tx.Exec(ctx, "UPDATE accounts SET balance = $2 WHERE id = $1", id, balance+amount)
 			return err
 		})

@@ -18,7 +18,8 @@ import (
 	"github.com/redlatch/redlatch/redlatchtest"
 )
 
-// The deposit arrives between the transfer's reads and its writes. Only that account's fence makes it wait.
+// A deposit to one of the accounts arrives between the transfer's reads and its writes. That account's fence must make
+// it wait.
 func TestTransferDoesNotOverwriteALaterHoldersDeposit(t *testing.T) {
 	t.Parallel()
 	db := startPostgres(t)
@@ -30,6 +31,22 @@ func TestTransferDoesNotOverwriteALaterHoldersDeposit(t *testing.T) {
 		})
 		wantBalances(t, db, want...)
 	}
+}
+
+func TestTransferIsRejectedAfterALaterHoldersDeposit(t *testing.T) {
+	t.Parallel()
+	db, node := startPostgres(t), &redlatchtest.Node{}
+	createAccounts(t, db)
+
+	paused := beforeStatement(t, db, "begin", 1, func() {
+		node.Restart()
+		check(t, fences.Deposit(t.Context(), redlatchtest.New(t, nil, node), db, grace, 1))
+	})
+	err := fences.Transfer(t.Context(), newUnawareProvider(t, node), paused, ada, grace, 10)
+	if !errors.Is(err, fences.ErrStaleToken) {
+		t.Errorf("got %v, want ErrStaleToken", err)
+	}
+	wantBalances(t, db, 100, 101)
 }
 
 // The second transfer begins when the first has presented one of its two tokens.
@@ -44,29 +61,35 @@ func TestOppositeTransfersDoNotDeadlockAtTheFences(t *testing.T) {
 	wantBalances(t, db, 91, 109)
 }
 
-func TestTransferThatIsCanceledBetweenItsWritesChangesNothing(t *testing.T) {
-	t.Parallel()
-	db := startPostgres(t)
-	createAccounts(t, db)
-
-	ctx, hangUp := context.WithCancel(t.Context())
-	defer hangUp()
-	interrupted := beforeStatement(t, db, "UPDATE accounts", 2, hangUp)
-
-	err := fences.Transfer(ctx, redlatchtest.New(t, nil), interrupted, ada, grace, 10)
-	if !errors.Is(err, context.Canceled) {
-		t.Errorf("got %v, want the cancellation", err)
-	}
-	wantBalances(t, db, 100, 100)
-}
-
-func TestBadTransfersAreRejected(t *testing.T) {
+func TestTransferThatIsCanceledHalfwayChangesNothing(t *testing.T) {
 	t.Parallel()
 	db, locks := startPostgres(t), redlatchtest.New(t, nil)
 	createAccounts(t, db)
 
-	const unknown, rich = 3, math.MaxInt64
-	check(t, fences.Deposit(t.Context(), locks, db, grace, rich-100))
+	for text, n := range map[string]int{"UPDATE accounts": 2, "commit": 1} {
+		ctx, hangUp := context.WithCancel(t.Context())
+		interrupted := beforeStatement(t, db, text, n, hangUp)
+
+		if err := fences.Transfer(ctx, locks, interrupted, ada, grace, 10); !errors.Is(err, context.Canceled) {
+			t.Errorf("got %v after a cancellation before %q", err, text)
+		}
+		wantBalances(t, db, 100, 100)
+	}
+}
+
+func TestBadTransfersAndDepositsAreRejected(t *testing.T) {
+	t.Parallel()
+	db, locks := startPostgres(t), redlatchtest.New(t, nil)
+	createAccounts(t, db)
+
+	const unknown = 3
+	check(t, fences.Deposit(t.Context(), locks, db, grace, math.MaxInt64-100))
+
+	for _, amount := range []int64{-10, math.MaxInt64} {
+		if fences.Deposit(t.Context(), locks, db, ada, amount) == nil {
+			t.Errorf("a deposit of %d was accepted", amount)
+		}
+	}
 
 	for _, test := range []struct {
 		from, to, amount int64
@@ -82,7 +105,7 @@ func TestBadTransfersAreRejected(t *testing.T) {
 		if err == nil || !strings.Contains(err.Error(), test.want) {
 			t.Errorf("%+v: got %v", test, err)
 		}
-		wantBalances(t, db, 100, rich)
+		wantBalances(t, db, 100, math.MaxInt64)
 	}
 }
 

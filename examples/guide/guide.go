@@ -54,8 +54,8 @@ func compactIfIdle(ctx context.Context, locks *redlatch.Provider, compact Work) 
 	return lease.Run(ctx, compact)
 }
 
-func refreshSession(ctx context.Context, session *redlatch.Mutex, refresh Work) error {
-	lease, err := session.With(redlatch.LockOptions{TTL: 2 * time.Second}).Lock(ctx)
+func rebuildIndex(ctx context.Context, index *redlatch.Mutex, rebuild Work) error {
+	lease, err := index.With(redlatch.LockOptions{TTL: 2 * time.Second}).Lock(ctx)
 	if err != nil {
 		return err
 	}
@@ -63,7 +63,7 @@ func refreshSession(ctx context.Context, session *redlatch.Mutex, refresh Work) 
 		if err := lease.Extend(ctx, 10*time.Second); err != nil {
 			return err
 		}
-		return refresh(ctx)
+		return rebuild(ctx)
 	})
 }
 

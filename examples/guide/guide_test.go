@@ -97,22 +97,22 @@ func TestCompactionIsSkippedWhileAnotherRuns(t *testing.T) {
 	})
 }
 
-func TestSessionLockLastsForItsSecondTTL(t *testing.T) {
+func TestIndexLockLastsForItsSecondTTL(t *testing.T) {
 	withTwoProcesses(t, func(t *testing.T, a, b *redlatch.Provider, _ *redlatchtest.Node) {
 		wantLocked := func(when string, want bool) {
-			if state, err := admin.Inspect(t.Context(), b.Mutex("session/7")); err != nil || state.Held != want {
+			if state, err := admin.Inspect(t.Context(), b.Mutex("index")); err != nil || state.Held != want {
 				t.Errorf("%s: Inspect = %+v, %v; want Held = %t", when, state, err, want)
 			}
 		}
 
-		check(t, refreshSession(t.Context(), a.Mutex("session/7"), func(context.Context) error {
+		check(t, rebuildIndex(t.Context(), a.Mutex("index"), func(context.Context) error {
 			time.Sleep(9 * time.Second)
 			wantLocked("after 9 s", true)
 			return nil
 		}))
 		wantLocked("after the release", false)
 
-		err := refreshSession(t.Context(), a.Mutex("session/7"), func(context.Context) error {
+		err := rebuildIndex(t.Context(), a.Mutex("index"), func(context.Context) error {
 			time.Sleep(11 * time.Second)
 			wantLocked("after 11 s", false)
 			return nil

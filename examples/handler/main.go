@@ -137,7 +137,8 @@ func run(listenAddr, redisAddr string) error {
 
 // slowCharge stands for a call to a payment provider. It takes long enough for a second request to conflict.
 //
-// A timeout or a lost lock can still abandon the call in flight, so a real one sends the order as its idempotency key.
+// A timeout or a lost lock can still abandon the call in flight, and a client can repeat its request, so a real call
+// sends the order as its idempotency key.
 func slowCharge(ctx context.Context, order int64) error {
 	select {
 	case <-time.After(5 * time.Second):

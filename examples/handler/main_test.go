@@ -6,7 +6,9 @@ import (
 	"net"
 	"net/http"
 	"net/http/httptest"
+	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -84,9 +86,14 @@ func TestResponseSaysWhetherOrderWasCharged(t *testing.T) {
 
 func TestOrderHasOneLockHoweverItIsSpelled(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := &service{redlatchtest.New(t, nil), slowCharge}
-		first := make(chan int)
-		go func() { first <- request(s, "POST", "/orders/7/charge").Code }()
+		var charged []int64
+		s := &service{redlatchtest.New(t, nil), func(_ context.Context, order int64) error {
+			charged = append(charged, order)
+			time.Sleep(time.Minute)
+			return nil
+		}}
+		var first sync.WaitGroup
+		first.Go(func() { request(s, "POST", "/orders/7/charge") })
 		synctest.Wait()
 
 		for order, want := range map[string]int{"07": 409, "+7": 409, "7.0": 400} {
@@ -94,8 +101,9 @@ func TestOrderHasOneLockHoweverItIsSpelled(t *testing.T) {
 				t.Errorf("order %s got %d while order 7 was being charged, want %d", order, got, want)
 			}
 		}
-		if got := <-first; got != 204 {
-			t.Errorf("order 7 got %d, want 204", got)
+		first.Wait()
+		if !slices.Equal(charged, []int64{7}) {
+			t.Errorf("charged the orders %d, want only 7", charged)
 		}
 	})
 }

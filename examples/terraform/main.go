@@ -53,8 +53,9 @@ func (b *backend) routes() http.Handler {
 	return mux
 }
 
-// stateLock can use the name as the client has spelled it only because stateKey does too, and Redis compares keys byte
-// for byte. If the states were in a database that ignores case, "prod" and "Prod" would be two locks for one state.
+// stateLock returns the lock of the requested state. It can use the name as the client has spelled it only because
+// stateKey does too, and Redis compares keys byte for byte. If the states were in a database that ignores case, "prod"
+// and "Prod" would be two locks for one state.
 func (b *backend) stateLock(r *http.Request) *owned.Lock {
 	return b.locks.OwnedLock(r.PathValue("name"))
 }
