@@ -28,6 +28,8 @@ type Config struct {
 type Group struct {
 	config  Config // with Kind and Image resolved
 	servers []*Server
+
+	closeMu sync.Mutex // held throughout Close
 }
 
 // Open starts n servers and waits until they are ready. The context applies only to starting them.
@@ -106,8 +108,11 @@ func (g *Group) String() string {
 	return fmt.Sprintf("%d x %s (%s)", len(g.servers), g.servers[0].version, g.config.Kind)
 }
 
-// Close stops the servers and removes their data. Further calls do nothing.
+// Close stops the servers and removes their data. Later calls wait until the first has returned, and return nil.
 func (g *Group) Close() error {
+	g.closeMu.Lock()
+	defer g.closeMu.Unlock()
+
 	errs := make([]error, len(g.servers))
 	var wg sync.WaitGroup
 	for i, s := range g.servers {

@@ -3,6 +3,7 @@ package redistest
 import (
 	"errors"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 )
@@ -93,6 +94,35 @@ func TestEmbeddedServerKeepsTime(t *testing.T) {
 		}
 		return nil
 	})
+}
+
+// Releasing a port twice would close whichever file has received its descriptor meanwhile.
+func TestConcurrentClosesReleaseAPortOnce(t *testing.T) {
+	g, err := Open(t.Context(), 1, &Config{Kind: Embedded})
+	if err != nil {
+		t.Fatal(err)
+	}
+	s := g.Servers()[0]
+	defer s.releasePort()
+
+	releases := 0 // guarded by s.mu
+	s.releasePort = func() {
+		releases++
+		time.Sleep(100 * time.Millisecond) // so that the calls overlap
+	}
+
+	var wg sync.WaitGroup
+	for range 2 {
+		wg.Go(func() {
+			if err := g.Close(); err != nil {
+				t.Error(err)
+			}
+		})
+	}
+	wg.Wait()
+	if releases != 1 {
+		t.Errorf("the port was released %d times", releases)
+	}
 }
 
 func TestArgsReachTheServer(t *testing.T) {
