@@ -169,6 +169,47 @@ func TestCloseWaitsAtMostTheTimeout(t *testing.T) {
 	})
 }
 
+// A program may exit as soon as any of the calls returns.
+func TestSecondCloseWaitsForTheFirst(t *testing.T) {
+	for name, closeAgain := range map[string]func(*engine.Engine) error{
+		"Close":    (*engine.Engine).Close,
+		"Shutdown": func(e *engine.Engine) error { return e.Shutdown(context.Background()) },
+	} {
+		fake.Subtest(t, name, func(t *testing.T) {
+			node := fake.NewNode()
+			node.On("release", fake.After(50*ms, fake.OK))
+			slowObserver := func(observe.Event) { time.Sleep(time.Second) }
+			eng := fake.NewEngine(t, &core.Options{Observer: slowObserver}, node)
+			lease := fake.Lock(t, redlock.NewMutex(eng, "m"))
+
+			firstReturned := make(chan struct{})
+			go func() {
+				defer close(firstReturned)
+				_ = eng.Close()
+			}()
+			want.Equal(t, "the first call has returned at once", fake.IsClosed(firstReturned), false)
+			want.ErrorIs(t, cause(lease), core.ErrClosed)
+
+			want.NoError(t, closeAgain(eng))
+			want.Equal(t, "the first call has returned", fake.IsClosed(firstReturned), true)
+		})
+	}
+}
+
+func TestCloseFromTheInterruptedFunctionWaitsOnlyForTheTimeout(t *testing.T) {
+	fake.Run(t, func(t *testing.T) {
+		node := fake.NewNode()
+		eng := fake.NewEngine(t, nil, node)
+		time.AfterFunc(ms, func() { _ = eng.Close() })
+
+		want.NoError(t, fake.Lock(t, redlock.NewMutex(eng, "m")).Run(t.Context(), func(ctx context.Context) error {
+			<-ctx.Done()
+			return eng.Close()
+		}))
+		want.Equal(t, "releases", node.Millis("release"), []int{3001})
+	})
+}
+
 func TestShutdownWaitsForHolders(t *testing.T) {
 	fake.Run(t, func(t *testing.T) {
 		node := fake.NewMutexNode()
