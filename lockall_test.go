@@ -90,6 +90,52 @@ func TestLockAllReleasesEverythingIfItFails(t *testing.T) {
 	})
 }
 
+func TestCanceledLockAllHoldsEveryLockOrNone(t *testing.T) {
+	for name, mustWait := range map[string]bool{"free": false, "contended": true} {
+		t.Run(name, func(t *testing.T) {
+			fake.CancelAtEachUse(t, func(t *testing.T, ctx context.Context) error {
+				locks := newProvider(t, fake.NewMutexNode())
+				a, b := locks.Mutex("a"), locks.Mutex("b")
+				if mustWait {
+					holder := fake.Lock(t, b)
+					time.AfterFunc(ms, func() { _ = holder.Release(t.Context()) })
+				}
+
+				lease, err := redlatch.LockAll(ctx, a, b)
+				fake.Sleep(time.Second)
+				if err == nil {
+					want.Equal(t, "a or b is free", isFree(t, a) || isFree(t, b), false)
+					want.NoError(t, lease.Release(t.Context()))
+				}
+				want.Equal(t, "a and b are free", isFree(t, a) && isFree(t, b), true)
+				return err
+			})
+		})
+	}
+}
+
+// A recordingLocker keeps the context that is passed to Lock.
+type recordingLocker struct {
+	redlatch.Locker
+	ctx context.Context
+}
+
+func (l *recordingLocker) Lock(ctx context.Context) (*redlatch.Lease, error) {
+	l.ctx = ctx
+	return l.Locker.Lock(ctx)
+}
+
+// A context keeps its children until they end, so a worker that reuses its context would leak one with each call.
+func TestLockAllEndsTheContextThatItDerives(t *testing.T) {
+	fake.Run(t, func(t *testing.T) {
+		member := &recordingLocker{Locker: newProvider(t, fake.NewNode()).Mutex("a")}
+		lease, err := redlatch.LockAll(t.Context(), member)
+		want.NoError(t, err)
+		want.NoError(t, lease.Release(t.Context()))
+		want.Equal(t, "the member's context has ended", fake.IsClosed(member.ctx.Done()), true)
+	})
+}
+
 // A lateLocker calls afterLock when Lock is about to return.
 type lateLocker struct {
 	redlatch.Locker

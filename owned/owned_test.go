@@ -128,6 +128,34 @@ func TestAcquireReleasesTheMutexIfTheCommitFails(t *testing.T) {
 	}
 }
 
+func TestCanceledAcquireReturnsItsRecordOrReleasesTheLock(t *testing.T) {
+	type method func(*owned.Lock, context.Context, string, time.Duration, []byte) (owned.Record, error)
+	for name, acquire := range map[string]method{
+		"Acquire":    (*owned.Lock).Acquire,
+		"TryAcquire": (*owned.Lock).TryAcquire,
+	} {
+		t.Run(name, func(t *testing.T) {
+			fake.CancelAtEachUse(t, func(t *testing.T, ctx context.Context) error {
+				lock, nodes := newLock(t, free)
+				node := nodes[0]
+				node.On("acquire", fake.After(ms, fake.Grant(7)))
+				node.On("commit", fake.After(ms, fake.OK))
+
+				record, err := acquire(lock, ctx, "alice", time.Hour, nil)
+				fake.Sleep(time.Second)
+				if err != nil {
+					want.Equal(t, "releases, one for each grant", node.Count("release"), node.Count("acquire"))
+					return err
+				}
+				want.Equal(t, "token", record.Token, 7)
+				want.Equal(t, "commits", node.Count("commit"), 1)
+				want.Equal(t, "releases", node.Count("release"), 0)
+				return nil
+			})
+		})
+	}
+}
+
 func TestRefusedAcquireDescribesTheHolder(t *testing.T) {
 	for name, tt := range map[string]struct {
 		read     fake.Handler

@@ -61,6 +61,22 @@ func TestShortSuspendBringsTheExtensionForward(t *testing.T) {
 	})
 }
 
+// The step forward makes the lease's timer fire early. After the correction, no extension is due at that time.
+func TestLeaseIsStillExtendedAfterAStepOfTheClockIsCorrected(t *testing.T) {
+	fake.Run(t, func(t *testing.T) {
+		node := fake.NewNode()
+		lease := fake.Lock(t, newMutex(t, nil, node))
+		node.StepWallClock(5 * time.Second)
+		fake.Sleep(2 * time.Second)
+		want.Equal(t, "deadline", validUntil(lease), defaultValidity-5*time.Second)
+		node.StepWallClock(-5 * time.Second)
+
+		fake.Sleep(33 * time.Second)
+		want.Equal(t, "extensions", node.Millis("extend"), []int{10000, 20000, 30000})
+		want.NoError(t, cause(lease))
+	})
+}
+
 func TestSettingTheClockBackDoesNotProlongALease(t *testing.T) {
 	fake.Run(t, func(t *testing.T) {
 		node := fake.NewNode()

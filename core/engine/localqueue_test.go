@@ -378,3 +378,32 @@ func TestLockIsReleasedIfItsLastCallerLeftAsItWasAcquired(t *testing.T) {
 		want.Equal(t, "releases", node.Millis("release"), []int{2000})
 	})
 }
+
+func TestCanceledCallReturnsItsLeaseOrReleasesTheLock(t *testing.T) {
+	for kind, newLock := range map[string]func(*engine.Engine) core.Locker{
+		"mutex":     func(e *engine.Engine) core.Locker { return redlock.NewMutex(e, "m") },
+		"reader":    func(e *engine.Engine) core.Locker { return redlock.NewRWMutex(e, "rw").RLocker() },
+		"semaphore": func(e *engine.Engine) core.Locker { return semaphore.New(e, "s", 3).Locker() },
+	} {
+		for method, acquire := range map[string]func(core.Locker, context.Context) (*core.Lease, error){
+			"Lock":    core.Locker.Lock,
+			"TryLock": core.Locker.TryLock,
+		} {
+			t.Run(kind+"/"+method, func(t *testing.T) {
+				fake.CancelAtEachUse(t, func(t *testing.T, ctx context.Context) error {
+					node := fake.NewNode()
+					node.On("acquire", fake.After(ms, grant)) // the caller is blocked by then
+
+					lease, err := acquire(newLock(fake.NewEngine(t, nil, node)), ctx)
+					fake.Sleep(time.Second)
+					if err == nil {
+						want.NoError(t, cause(lease))
+						want.NoError(t, lease.Release(t.Context()))
+					}
+					want.Equal(t, "releases, one for each grant", node.Count("release"), node.Count("acquire"))
+					return err
+				})
+			})
+		}
+	}
+}

@@ -261,6 +261,21 @@ func TestTryLockFollowsTheReleaseOfACanceledAttempt(t *testing.T) {
 	}
 }
 
+func TestTryLockFollowsTheLaterOfTwoReleases(t *testing.T) {
+	fake.Run(t, func(t *testing.T) {
+		node := fake.NewNode()
+		node.On("acquire", fake.After(20*ms, grant), fake.After(50*ms, grant), grant)
+		m := newMutex(t, nil, node.Basic())
+		fake.Go(fake.Timeout(t, ms), m.TryLock)
+		fake.Go(fake.Timeout(t, 2*ms), m.TryLock)
+
+		fake.Sleep(30 * ms)
+		want.NoError(t, tryLockErr(t, m))
+		want.Equal(t, "releases", node.Millis("release"), []int{20, 50})
+		want.Equal(t, "attempts", node.Millis("acquire"), []int{0, 0, 50})
+	})
+}
+
 func TestOnlyAnExclusiveLockFollowsTheReleaseOnASlowNode(t *testing.T) {
 	for name, test := range map[string]struct {
 		lock     func(*engine.Engine) core.Locker
