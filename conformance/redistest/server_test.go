@@ -4,6 +4,7 @@ import (
 	"errors"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 )
@@ -97,7 +98,7 @@ func TestEmbeddedServerKeepsTime(t *testing.T) {
 }
 
 // Releasing a port twice would close whichever file has received its descriptor meanwhile.
-func TestConcurrentClosesReleaseAPortOnce(t *testing.T) {
+func TestConcurrentClosesWaitForOneReleaseOfThePort(t *testing.T) {
 	g, err := Open(t.Context(), 1, &Config{Kind: Embedded})
 	if err != nil {
 		t.Fatal(err)
@@ -105,10 +106,10 @@ func TestConcurrentClosesReleaseAPortOnce(t *testing.T) {
 	s := g.Servers()[0]
 	defer s.releasePort()
 
-	releases := 0 // guarded by s.mu
+	var releases atomic.Int64
 	s.releasePort = func() {
-		releases++
 		time.Sleep(100 * time.Millisecond) // so that the calls overlap
+		releases.Add(1)
 	}
 
 	var wg sync.WaitGroup
@@ -117,12 +118,12 @@ func TestConcurrentClosesReleaseAPortOnce(t *testing.T) {
 			if err := g.Close(); err != nil {
 				t.Error(err)
 			}
+			if n := releases.Load(); n != 1 {
+				t.Errorf("Close returned after %d releases of the port, want 1", n)
+			}
 		})
 	}
 	wg.Wait()
-	if releases != 1 {
-		t.Errorf("the port was released %d times", releases)
-	}
 }
 
 func TestArgsReachTheServer(t *testing.T) {

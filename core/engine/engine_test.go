@@ -177,8 +177,8 @@ func TestSecondCloseWaitsForTheFirst(t *testing.T) {
 	} {
 		fake.Subtest(t, name, func(t *testing.T) {
 			node := fake.NewNode()
-			node.On("release", fake.After(50*ms, fake.OK))
-			slowObserver := func(observe.Event) { time.Sleep(time.Second) }
+			node.On("release", fake.After(2*time.Second, fake.OK))
+			slowObserver := func(observe.Event) { time.Sleep(2 * time.Second) } // together, longer than the Timeout
 			eng := fake.NewEngine(t, &core.Options{Observer: slowObserver}, node)
 			lease := fake.Lock(t, redlock.NewMutex(eng, "m"))
 
