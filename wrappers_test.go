@@ -93,3 +93,18 @@ func TestLockIsReleasedIfItsMinimumHoldCannotBeStored(t *testing.T) {
 		want.Equal(t, "minimum hold time of the release", node.Last("release").Arg(4), "")
 	})
 }
+
+func TestCanceledDoLeavesNoWrappedLockHeld(t *testing.T) {
+	fake.CancelAtEachUse(t, func(t *testing.T, ctx context.Context) error {
+		node := fake.NewNode()
+		node.On("acquire", fake.Loading, fake.After(ms, fake.Grant(1))) // so that WaitForReady has to retry
+		m := newProvider(t, node).Mutex("m")
+		wrapped := redlatch.Within(redlatch.HoldAtMost(redlatch.WaitForReady(m), time.Hour), time.Minute)
+
+		err := redlatch.Do(ctx, wrapped, func(context.Context) error { return nil })
+		fake.Sleep(time.Second)
+		grants := max(node.Count("acquire")-1, 0)
+		want.Equal(t, "releases, one for each grant", node.Count("release"), grants)
+		return err
+	})
+}

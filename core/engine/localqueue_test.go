@@ -392,7 +392,7 @@ func TestCanceledCallReturnsItsLeaseOrReleasesTheLock(t *testing.T) {
 			t.Run(kind+"/"+method, func(t *testing.T) {
 				fake.CancelAtEachUse(t, func(t *testing.T, ctx context.Context) error {
 					node := fake.NewNode()
-					node.On("acquire", fake.After(ms, grant)) // the caller is blocked by then
+					node.On("acquire", fake.After(ms, grant)) // so that the caller is already waiting for it
 
 					lease, err := acquire(newLock(fake.NewEngine(t, nil, node)), ctx)
 					fake.Sleep(time.Second)

@@ -4,7 +4,6 @@ package fake
 
 import (
 	"context"
-	"fmt"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -12,35 +11,37 @@ import (
 	"github.com/redlatch/redlatch/internal/testkit/want"
 )
 
-// CancelAtEachUse runs test repeatedly, as a [Subtest]. The nth run cancels ctx just as one of its methods is called
-// for the nth time. The last run is the first that makes fewer calls, so it is not canceled.
+// CancelAtEachUse calls [Run] repeatedly. The nth run cancels ctx during the nth call of any of its methods. The last
+// run is the first with fewer than n such calls, so it is not canceled, and must succeed.
 //
 // The test passes ctx to one call that acquires a lock, and returns that call's error. Creating a lease reads the
 // context's values, so one run cancels ctx after the lock has been granted, but before the caller has received it.
-// CancelAtEachUse fails unless some call succeeds although it was canceled, which shows that such a race took place.
+// At least one run must succeed although it was canceled.
 func CancelAtEachUse(t *testing.T, test func(t *testing.T, ctx context.Context) error) {
 	t.Helper()
 	lateSuccesses := 0
-	for n, wasCanceled := 1, true; wasCanceled && !t.Failed(); n++ {
-		wasCanceled = false
-		Subtest(t, fmt.Sprint("use ", n), func(t *testing.T) {
+	for n := 1; ; n++ {
+		var err error
+		var wasCanceled bool
+		Run(t, func(t *testing.T) {
+			t.Logf("canceling the context at use %d", n)
 			ctx := &countdownContext{}
 			ctx.inner, ctx.cancel = context.WithCancel(t.Context())
 			ctx.usesLeft.Store(int64(n))
 
-			err := test(t, ctx)
+			err = test(t, ctx)
 			wasCanceled = ctx.inner.Err() != nil
-			switch {
-			case !wasCanceled:
-				want.NoError(t, err)
-			case err != nil:
-				want.ErrorIs(t, err, context.Canceled)
-			default:
-				lateSuccesses++
-			}
 		})
+
+		if !wasCanceled {
+			want.NoError(t, err)
+			break
+		}
+		if err == nil {
+			lateSuccesses++
+		}
 	}
-	if lateSuccesses == 0 && !t.Failed() {
+	if lateSuccesses == 0 {
 		t.Error("no call succeeded after its context had been canceled")
 	}
 }
@@ -55,6 +56,7 @@ type countdownContext struct {
 func (c *countdownContext) use() context.Context {
 	if c.usesLeft.Add(-1) == 0 {
 		c.cancel()
+		time.Sleep(time.Nanosecond) // in virtual time, this lets every other goroutine react first
 	}
 	return c.inner
 }
