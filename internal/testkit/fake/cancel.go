@@ -46,7 +46,8 @@ func CancelAtEachUse(t *testing.T, test func(t *testing.T, ctx context.Context) 
 	}
 }
 
-// A countdownContext cancels itself when its methods have been called a given number of times.
+// A countdownContext cancels itself when its methods have been called a given number of times. That call may sleep with
+// a lease's mutex held, so a test hangs if another goroutine needs the mutex at the same instant.
 type countdownContext struct {
 	inner    context.Context
 	cancel   context.CancelFunc
