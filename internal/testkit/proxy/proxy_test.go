@@ -245,6 +245,60 @@ func TestEndAtDiscardsTheMarkedRequest(t *testing.T) {
 	}
 }
 
+func TestForgetAtDropsTheMarkedRequest(t *testing.T) {
+	e, p := start(t)
+	p.Mark("marked")
+	p.ForgetAt(true)
+	old := dial(t, p)
+	old.send("a\n")
+	old.want("+a")
+	old.send("marked and lost\n")
+	await(t, p, func(s proxy.Stats) bool { return s.Marked == 1 })
+
+	p.Heal()
+	c := dial(t, p)
+	c.send("marked\n")
+	c.want("+marked")
+	if got, open := e.seen(), p.Stats().Open; got != "a,marked" || open != 2 {
+		t.Errorf("the server has seen %q and %d connections are open, want a request lost and both open", got, open)
+	}
+}
+
+func TestDialsFailWhileDown(t *testing.T) {
+	_, p := start(t)
+	old := dial(t, p)
+	old.send("a\n")
+	old.want("+a")
+
+	err := p.WhileDown(t.Context(), func() {
+		old.wantEnd()
+		if c, err := net.Dial("tcp", p.Addr()); err == nil {
+			c.Close()
+			t.Error("a dial succeeded")
+		}
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	c := dial(t, p)
+	c.send("b\n")
+	c.want("+b")
+}
+
+func TestWhileDownReportsALostPort(t *testing.T) {
+	_, p := start(t)
+	err := p.WhileDown(t.Context(), func() {
+		other, err := net.Listen("tcp4", p.Addr())
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(func() { other.Close() })
+	})
+	if !errors.Is(err, proxy.ErrPortLost) {
+		t.Errorf("got %v, want ErrPortLost", err)
+	}
+}
+
 func TestRefuseResetsOnlyNewConnections(t *testing.T) {
 	_, p := start(t)
 	old := dial(t, p)
