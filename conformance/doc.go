@@ -1,6 +1,6 @@
-// Package conformance tests an adapter against real servers. It checks the rules of [core.Scripter], except
-// the one about READONLY, and of the optional interfaces that the adapter implements. Then it checks that locks keep
-// their guarantees through the adapter while the network fails.
+// Package conformance tests an adapter against real servers. It checks the rules of [core.Scripter] and of the
+// optional interfaces that the adapter implements. Then it checks that locks keep their guarantees through
+// the adapter while the network fails.
 //
 //	func TestConformance(t *testing.T) {
 //		servers := redistest.Start(t, 3, nil)

@@ -44,6 +44,7 @@ func TestConformanceOfClusterClient(t *testing.T) {
 	skipIfShort(t)
 	opts := &conformance.Options{Waive: map[string]string{
 		"Pipeliner/RouteNamesTheServer": "a cluster client names its server even if there is only one",
+		"Faults/FormerPrimary":          "in a real cluster, a former primary replies MOVED",
 	}}
 	runSuite(t, opts, func(addr string) redis.UniversalClient { return newOneShardClient(addr) })
 }
