@@ -277,6 +277,9 @@ func TestDialsFailWhileDown(t *testing.T) {
 			t.Error("a dial succeeded")
 		}
 	})
+	if errors.Is(err, proxy.ErrPortLost) {
+		t.Skip(err)
+	}
 	if err != nil {
 		t.Fatal(err)
 	}
