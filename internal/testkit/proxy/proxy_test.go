@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"net"
 	"reflect"
+	"regexp"
 	"strings"
 	"sync"
 	"testing"
@@ -261,6 +262,23 @@ func TestForgetAtDropsTheMarkedRequest(t *testing.T) {
 	c.want("+marked")
 	if got, open := e.seen(), p.Stats().Open; got != "a,marked" || open != 2 {
 		t.Errorf("the server has seen %q and %d connections are open, want a request lost and both open", got, open)
+	}
+}
+
+func TestRewriteChangesMatchingRequests(t *testing.T) {
+	_, p := start(t)
+	p.Rewrite(regexp.MustCompile("old"), "$1")
+	c := dial(t, p)
+	c.send("a\n")
+	c.want("+a")
+	c.send("an old line\n")
+	c.want("+an $1 line")
+
+	p.Heal()
+	c.send("old\n")
+	c.want("+old")
+	if got := p.Stats().Rewritten; got != 1 {
+		t.Errorf("%d requests were rewritten, want 1", got)
 	}
 }
 
