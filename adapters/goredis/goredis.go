@@ -128,9 +128,9 @@ func (s *Scripter) execute(
 		case err == nil && reply == nil && execErr != nil:
 			// A hook or the connection's handshake has failed before the command was sent.
 			return nil, s.translate(ctx, execErr)
-		case err == nil, errors.Is(err, redis.Nil):
+		case err == nil:
 			replies[i] = reply
-		case errors.As(err, new(redis.Error)):
+		case isErrorReply(err):
 			replies[i] = s.translate(ctx, err)
 		default:
 			return nil, s.translate(ctx, err)
@@ -141,6 +141,12 @@ func (s *Scripter) execute(
 		s.hasSucceeded.Store(true)
 	}
 	return replies, nil
+}
+
+// isErrorReply reports whether a server has answered a command with err. redis.Nil has the type of such an error, but
+// no script of redlatch replies with nil, so it means that the client could not find its server.
+func isErrorReply(err error) bool {
+	return errors.As(err, new(redis.Error)) && !errors.Is(err, redis.Nil)
 }
 
 // A scriptCmd is a command that go-redis 9.19 and later do not send again by themselves. Their retry would
@@ -196,6 +202,8 @@ func (s *Scripter) translate(ctx context.Context, err error) error {
 	case redis.HasErrorPrefix(err, "CLUSTERDOWN "): // a server that has left the cluster sends this in place of MOVED
 		s.Refresh()
 		return err
+	case errors.Is(err, redis.Nil): // not wrapped, because the application would take it for a missing key
+		return fmt.Errorf("%s (a Sentinel replies with nil if it does not know the primary's name)", err.Error())
 	case strings.Contains(err.Error(), poolExhaustedMessage):
 		return fmt.Errorf("%w: %w", core.ErrPoolExhausted, err)
 	case errors.Is(err, redis.ErrClosed) && s.isClosed(ctx):

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log"
+	"net"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -133,6 +134,23 @@ func TestWrongPasswordIsAPermanentFailure(t *testing.T) {
 	var nodeErr *redlatch.NodeError
 	if !errors.As(err, &nodeErr) || nodeErr.Temporary() || !strings.Contains(err.Error(), "WRONGPASS") {
 		t.Errorf("TryLock() = %v, want a permanent failure with WRONGPASS", err)
+	}
+}
+
+// A dialer that asks Sentinel for an unknown primary gets redis.Nil.
+func TestNilFromADialerIsATemporaryFailure(t *testing.T) {
+	for _, dialErr := range []error{redis.Nil, fmt.Errorf("no primary: %w", redis.Nil)} {
+		dial := func(context.Context, string, string) (net.Conn, error) { return nil, dialErr }
+		client := closeAfter(t, redis.NewClient(&redis.Options{Addr: unreachable, Dialer: dial}))
+
+		calls := []core.Call{{Command: "EVAL", Script: "return 1", Keys: []string{"k"}}}
+		replies, err := goredis.New(client).Pipeline(ctx, calls)
+		if err == nil || !(&core.NodeError{Err: err}).Temporary() || !strings.Contains(err.Error(), dialErr.Error()) {
+			t.Errorf("Pipeline() = %v, %v; want a temporary error with %q", replies, err, dialErr)
+		}
+		if errors.Is(err, redis.Nil) {
+			t.Errorf("%q looks like a missing key", err)
+		}
 	}
 }
 

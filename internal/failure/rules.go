@@ -37,6 +37,7 @@ var Rules = []Rule{
 	{Prefix: "NOGOODSLAVE", Class: Transient},
 	{Prefix: "INPROG", Class: Transient},
 	{Prefix: "NOQUORUM", Class: Transient},
+	{Prefix: "ERR No such master with that name", Class: Transient},
 	{Prefix: "GUARDED", Class: Transient},
 
 	{Prefix: "NOAUTH", Class: Permanent},
@@ -50,7 +51,6 @@ var Rules = []Rule{
 	{Prefix: "BADTOKEN", Class: Permanent},
 	{Prefix: "DENIED", Class: Permanent},
 	{Prefix: "MOVED", Class: Permanent}, // a cluster client would have followed it
-	{Prefix: "ERR No such master with that name", Class: Permanent},
 	{Prefix: "UNKILLABLE", Class: Permanent},
 
 	{Prefix: "GUARDMISMATCH", Class: Invalid},

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/redlatch/redlatch"
 	"github.com/redlatch/redlatch/conformance/redistest"
 )
 
@@ -176,5 +177,68 @@ func TestLeasesAndWaitersSurviveSentinelFailover(t *testing.T) {
 				mustRelease(t, w.mustAcquire(t))
 			}
 		})
+	}
+}
+
+// rueidis and valkey-go are left out, because they cannot create a client until Sentinel knows the primary.
+func TestServiceStartsBeforeSentinelKnowsThePrimary(t *testing.T) {
+	t.Parallel()
+	g := startSentinelGroup(t, 2)
+	e := endpoint{Addrs: g.Addrs(), PrimaryName: "late"}
+	asCluster := endpoint{Addrs: g.Addrs(), PrimaryName: e.PrimaryName, IsCluster: true}
+
+	var waiters []*waiter
+	for name, p := range map[string]*redlatch.Provider{
+		"go-redis":             goRedisClient.connect(t, nil, e),
+		"go-redis, as cluster": goRedisClient.connect(t, nil, asCluster),
+		"go-redis, with WAIT":  goRedisClient.connect(t, &redlatch.Options{MinReplicas: 1}, asCluster),
+		"redigo":               redigoClient.connect(t, nil, e),
+	} {
+		waiters = append(waiters, startWaiter(t, redlatch.WaitForReady(p.Mutex(name))))
+		mustFailTemporarily(t, p.Mutex(name+"/try"), "Sentinel")
+	}
+
+	g.sentinels[0].do(t, "SENTINEL", "MONITOR", e.PrimaryName, "127.0.0.1", g.primary.port(), 2)
+	for _, w := range waiters {
+		mustRelease(t, w.mustAcquire(t))
+	}
+}
+
+func TestWaitersAndReleasesOutlastSentinelsThatForgetThePrimary(t *testing.T) {
+	t.Parallel()
+	g := startSentinelGroup(t, 2)
+	opts := &redlatch.Options{Expiry: time.Hour} // so that only a release can free a lock
+
+	var leases []*redlatch.Lease
+	var waiters []*waiter
+	for _, c := range exampleClients {
+		leases = append(leases, mustLock(t, c.connect(t, opts, g.endpoint()).Mutex(c.name)))
+		mutex := c.connect(t, opts, g.endpoint()).Mutex(c.name)
+		waiters = append(waiters, startWaiter(t, mutex))
+		awaitWaiters(t, mutex, 1)
+	}
+
+	for _, s := range g.sentinels {
+		s.do(t, "SENTINEL", "REMOVE", g.Name())
+	}
+	g.primary.do(t, "CLIENT", "KILL", "TYPE", "normal")
+	direct := goRedisClient.connect(t, nil, g.primary.endpoint())
+	awaitWaiters(t, direct.Mutex(goRedisClient.name), 0) // that waiter's polls fail, so its entry expires
+
+	// rueidis and valkey-go reconnect without asking Sentinel, so their releases succeed.
+	for _, lease := range leases {
+		if err := lease.Release(testContext(t)); err != nil && !isTemporary(err) {
+			t.Errorf("Release: got error %v, want a temporary NodeError", err)
+		}
+	}
+	if !g.primary.hasKey(t, goRedisClient.name) {
+		t.Fatal("go-redis has reached the primary without Sentinel")
+	}
+
+	for _, s := range g.sentinels {
+		s.do(t, "SENTINEL", "MONITOR", g.Name(), "127.0.0.1", g.primary.port(), 2)
+	}
+	for _, w := range waiters {
+		mustRelease(t, w.mustAcquire(t))
 	}
 }
