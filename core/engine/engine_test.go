@@ -114,11 +114,12 @@ func TestCloseLeavesAFixedTTLToExpire(t *testing.T) {
 func TestCloseKeepsTheLockOfARunningFunction(t *testing.T) {
 	for name, tt := range map[string]struct {
 		runsFor, closeTakes time.Duration
+		closeErr            error
 		lost                bool
 	}{
-		"it returns soon":         {time.Second, time.Second, false},
-		"it outlasts the Timeout": {10 * time.Second, 3 * time.Second, false},
-		"it outlasts the lease":   {time.Minute, 3 * time.Second, true},
+		"it returns soon":         {time.Second, time.Second, nil, false},
+		"it outlasts the Timeout": {10 * time.Second, 3 * time.Second, context.DeadlineExceeded, false},
+		"it outlasts the lease":   {time.Minute, 3 * time.Second, context.DeadlineExceeded, true},
 	} {
 		fake.Subtest(t, name, func(t *testing.T) {
 			node := fake.NewNode()
@@ -134,7 +135,7 @@ func TestCloseKeepsTheLockOfARunningFunction(t *testing.T) {
 			}()
 			fake.Sleep(0)
 
-			want.NoError(t, eng.Close())
+			want.ErrorIs(t, eng.Close(), tt.closeErr)
 			want.Equal(t, "time taken", fake.Now(), tt.closeTakes)
 			want.Equal(t, "lost", errors.Is(<-result, core.ErrLost), tt.lost)
 			want.Equal(t, "time of the release", node.Last("release").At, tt.runsFor)

@@ -243,6 +243,7 @@ func (l *lockLease) BeginRun() {
 	l.held.mu.Lock()
 	defer l.held.mu.Unlock()
 	l.runs++
+	l.held.resource.engine.setRunning(l, true)
 }
 
 func (l *lockLease) EndRun() {
@@ -250,6 +251,14 @@ func (l *lockLease) EndRun() {
 	l.held.mu.Lock()
 	defer l.held.mu.Unlock()
 	l.runs--
+	l.held.resource.engine.setRunning(l, l.runs > 0)
+}
+
+// isReleased reports whether Release has been called.
+func (l *lockLease) isReleased() bool {
+	l.held.mu.Lock()
+	defer l.held.mu.Unlock()
+	return !l.releasedAt.IsZero()
 }
 
 // errReleaseContinues means that the context of Release ended before the outcome was known.

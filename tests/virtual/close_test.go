@@ -132,10 +132,57 @@ func TestCloseDoesNotReleaseTheLockOfAFunctionThatIgnoresIt(t *testing.T) {
 			return redlatch.Do(w.ctx, p.mutex(), func(context.Context) error { time.Sleep(cadence); return nil })
 		})
 
-		wantEqual(w, "the time that Close took", timed(func() { w.wantNoError(p.Close()) }), timeout)
+		took := timed(func() { w.wantError(p.Close(), context.DeadlineExceeded) })
+		wantEqual(w, "the time that Close took", took, timeout)
 		w.wantBusy(w.newProcess().mutex())
 		w.wantNoError(job.result(cadence))
 		w.wantFree(w.newProcess().mutex())
+	})
+}
+
+// runFor starts a function under lease that ignores its context.
+func (w *world) runFor(lease *redlatch.Lease, d time.Duration) *waiter {
+	return w.inBackground(func() error {
+		return lease.Run(w.ctx, func(context.Context) error { time.Sleep(d); return nil })
+	})
+}
+
+func TestShutdownWaitsForTheFunctionThatCloseHasReported(t *testing.T) {
+	runLeases(t, func(w *world, p *process, lease *redlatch.Lease, rival redlatch.Locker) {
+		job := w.runFor(lease, 2*timeout)
+		w.wantError(p.Close(), context.DeadlineExceeded)
+
+		w.wantNoError(p.Shutdown(w.ctx))
+		w.wantNoError(job.result(noDelay))
+		w.release(w.wait(rival).granted(fewRoundTrips))
+	})
+}
+
+func TestCloseNamesOnlyTheLocksOfRunningFunctions(t *testing.T) {
+	runOn1And3(t, func(w *world) {
+		p := w.newProcess()
+		lost := w.lock(redlatch.HoldAtMost(p.Mutex("lost"), time.Second))
+		w.runFor(lost, cadence)
+		<-lost.Lost()
+
+		w.runFor(w.lockAll(p.mutexes("a", "b")...), cadence)
+		for range 2 {
+			w.runFor(w.lock(p.RWMutex("shared").RLocker()), cadence)
+		}
+		w.runFor(w.lock(p.Mutex("finishes")), time.Second)
+		w.lock(p.Mutex("idle"))
+
+		w.wantMessage(p.Close(), `["a" "b" "lost" "shared"]`, "3s", "Shutdown")
+	})
+}
+
+func TestCloseDoesNotMistakeAHungReleaseForARunningFunction(t *testing.T) {
+	runLeases(t, func(w *world, p *process, lease *redlatch.Lease, _ redlatch.Locker) {
+		job := w.runFor(lease, time.Second)
+		w.eachNode((*node).Pause)
+
+		w.wantNoError(p.Close())
+		w.wantWaiting(job)
 	})
 }
 

@@ -95,15 +95,16 @@ var doOutcomes = []struct {
 	},
 	{
 		name:    "Close is called and fn succeeds",
-		fn:      func(c *doCall, _ context.Context) error { return c.p.Close() },
+		fn:      func(c *doCall, _ context.Context) error { _ = c.p.Close(); return nil },
 		outcome: protected,
 	},
 
 	{
 		name: "Close is called and fn outlasts the lock",
 		fn: func(c *doCall, _ context.Context) error {
-			defer time.Sleep(expiry)
-			return c.p.Close()
+			_ = c.p.Close()
+			time.Sleep(expiry)
+			return nil
 		},
 		outcome: unprotected, want: []error{redlatch.ErrLost},
 	},

@@ -85,6 +85,31 @@ type provider struct {
 	drainedAt atomic.Pointer[time.Time] // when Shutdown or Close was first called
 	closing   atomic.Bool               // Close has been called
 	closed    atomic.Bool               // Shutdown or Close has succeeded
+
+	mu         sync.Mutex
+	functions  int       // how many Do and election.Run are running
+	lastReturn time.Time // of such a function
+}
+
+// trackFunction records that a function is running under a lease, until done is called.
+func (p *provider) trackFunction() (done func()) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.functions++
+
+	return func() {
+		p.mu.Lock()
+		defer p.mu.Unlock()
+		p.functions--
+		p.lastReturn = time.Now()
+	}
+}
+
+// hasRunFunctionSince reports whether a function was running at t or later.
+func (p *provider) hasRunFunctionSince(t time.Time) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.functions > 0 || !p.lastReturn.Before(t)
 }
 
 func (p *provider) markDraining() {
@@ -135,7 +160,13 @@ func (w *worker) closeProvider(p *provider) {
 	p.markDraining()
 	p.closing.Store(true)
 	c := w.newCall(context.Background(), "Close", p)
-	c.checkError(p.Close(), redlatch.ErrLost)
+	err := p.Close()
+
+	// Close may report a timeout only if a function has outlasted it.
+	if deadline := c.start.Add(w.config.Options.Timeout); p.hasRunFunctionSince(deadline) {
+		c.deadline = deadline
+	}
+	c.checkError(err, redlatch.ErrLost)
 	c.checkReturnedBy(c.start.Add(w.maxCallTime()))
 	p.closed.Store(true)
 }

@@ -156,6 +156,7 @@ func (w *worker) do(ctx context.Context, c *call, locker redlatch.Locker, a *acq
 	c.waits = true
 	recorder := &leaseRecorder{Locker: locker}
 	err := redlatch.Do(c.ctx, recorder, func(fnCtx context.Context) error {
+		defer c.provider.trackFunction()()
 		c.checkAcquired(nil, a)
 		h = w.beginHold(recorder.lease, fnCtx, a)
 		h.work(ctx)
@@ -198,6 +199,7 @@ func (w *worker) lead(ctx context.Context) {
 
 	var h *hold
 	err := election.Run(candidacy, l.Locker, func(termCtx context.Context, lease *redlatch.Lease) error {
+		defer c.provider.trackFunction()()
 		w.count(countTerms)
 		h = w.beginHold(lease, termCtx, a)
 		h.work(ctx)
