@@ -21,6 +21,7 @@ type Node struct {
 	mu            sync.Mutex
 	server        *server.Server // created by the first call after a start
 	fault         fault
+	wasDisturbed  bool // the test has injected a fault or a restart
 	subscriptions map[*subscription]struct{}
 }
 
@@ -99,7 +100,13 @@ func (n *Node) setFaultLocked(f fault) {
 	if n.fault.hangEnded != nil {
 		close(n.fault.hangEnded)
 	}
-	n.fault = f
+	n.fault, n.wasDisturbed = f, true
+}
+
+func (n *Node) hasBeenDisturbed() bool {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return n.wasDisturbed
 }
 
 func (n *Node) breakSubscriptionsLocked() {

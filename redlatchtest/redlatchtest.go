@@ -1,6 +1,7 @@
 package redlatchtest
 
 import (
+	"context"
 	"maps"
 	"slices"
 	"sync"
@@ -18,20 +19,27 @@ const (
 
 	// pollInterval is long enough for the observer to receive an event.
 	pollInterval = 2 * time.Millisecond
+
+	// retryGrace is longer than any pause after which redlatch retries a failed call.
+	retryGrace = 2 * time.Second
 )
 
 // New returns a provider of locks on the given nodes, or on one new node if there are none. opts may be nil.
 //
 // The provider is closed when the test ends. The test fails if a lease is still held a second later, because in
-// production nothing would ever free that lock. Locks with a fixed TTL and owned locks may be left to expire.
+// production nothing would ever free that lock. Locks with a fixed TTL and owned locks may be left to expire, and
+// the nodes may be left with any fault.
 func New(tb testing.TB, opts *redlatch.Options, nodes ...*Node) *redlatch.Provider {
 	tb.Helper()
 	if len(nodes) == 0 {
 		nodes = []*Node{new(Node)}
 	}
+	lifetime, closeClients := context.WithCancel(context.Background())
 	scripters := make([]redlatch.Scripter, len(nodes))
 	for i, node := range nodes {
-		scripters[i] = node
+		if node != nil { // otherwise redlatch.New reports it
+			scripters[i] = client{node, lifetime}
+		}
 	}
 
 	var options redlatch.Options
@@ -49,11 +57,26 @@ func New(tb testing.TB, opts *redlatch.Options, nodes ...*Node) *redlatch.Provid
 		tb.Helper()
 		tracker.awaitReleases()
 		_ = locks.Close() // the test may have left the nodes failing
+		closeClients()
+		if slices.ContainsFunc(nodes, (*Node).hasBeenDisturbed) {
+			awaitRetries()
+		}
+
 		for _, e := range tracker.held() {
 			tb.Errorf("redlatchtest: %s %q is still held at the end of the test", e.Type, e.Lock)
 		}
 	})
 	return locks
+}
+
+// awaitRetries gives calls that are waiting to retry, as in WaitForReady, time to find their provider closed. That
+// matters only under testing/synctest, which stops its clock after the test, and panics if a goroutine is still asleep.
+func awaitRetries() {
+	start := time.Now()
+	time.Sleep(pollInterval)
+	if isVirtualTime := time.Since(start) == pollInterval; isVirtualTime { // a real sleep always overruns
+		time.Sleep(retryGrace)
+	}
 }
 
 // A leaseTracker records the leases that their holders have yet to release.

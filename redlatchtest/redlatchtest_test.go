@@ -9,11 +9,13 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/redlatch/redlatch"
+	"github.com/redlatch/redlatch/election"
 	"github.com/redlatch/redlatch/observe"
 	"github.com/redlatch/redlatch/redlatchtest"
 )
@@ -194,6 +196,68 @@ func TestFaultsLastUntilRecover(t *testing.T) {
 			})
 		})
 	}
+}
+
+// synctest panics if the cleanup leaves a goroutine behind.
+func TestTestMayEndDuringAnyFault(t *testing.T) {
+	for name, inject := range map[string]func(*redlatchtest.Node){
+		"refused":     func(n *redlatchtest.Node) { n.Fail(nil) },
+		"error reply": func(n *redlatchtest.Node) { n.Fail(errors.New("LOADING the dataset")) },
+		"hung":        (*redlatchtest.Node).Hang,
+		"no replicas": (*redlatchtest.Node).DisconnectReplicas,
+		"restarted":   (*redlatchtest.Node).Restart,
+	} {
+		for _, lasts := range []time.Duration{0, 11 * time.Second, 30 * time.Second} {
+			for replicas := range 2 {
+				t.Run(fmt.Sprintf("%s for %v, MinReplicas %d", name, lasts, replicas), func(t *testing.T) {
+					withOneAndThreeNodes(t, func(t *testing.T, nodes []*redlatchtest.Node) {
+						endDuringFault(t, &redlatch.Options{MinReplicas: replicas}, nodes, inject, lasts)
+					})
+				})
+			}
+		}
+	}
+}
+
+// endDuringFault returns while a holder, a leader and their waiters are running.
+func endDuringFault(
+	t *testing.T, opts *redlatch.Options, nodes []*redlatchtest.Node, inject func(*redlatchtest.Node), lasts time.Duration,
+) {
+	var holders atomic.Int32
+	work := func(ctx context.Context) error { holders.Add(1); <-ctx.Done(); return nil }
+	lead := func(ctx context.Context, _ *redlatch.Lease) error { return work(ctx) }
+
+	locks := redlatchtest.New(t, opts, nodes...)
+	for range 2 {
+		go redlatch.Do(t.Context(), locks.Mutex("report"), work)
+		go election.Run(t.Context(), locks.Mutex("leader"), lead)
+	}
+	time.Sleep(time.Second)
+	if holders.Load() != 2 {
+		t.Errorf("there are %d holders, want 2", holders.Load())
+	}
+
+	for _, node := range nodes {
+		inject(node)
+	}
+
+	// Only closing the provider ends this call.
+	late := redlatch.WaitForReady(locks.Mutex("late"))
+	go redlatch.Do(context.Background(), late, func(context.Context) error { return nil })
+	time.Sleep(lasts)
+}
+
+func TestCleanupLeavesTheFaultForOtherProviders(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		node, tb := new(redlatchtest.Node), &recordingTB{TB: t}
+		redlatchtest.New(tb, nil, node)
+		node.Hang()
+		tb.cleanup()
+
+		if err := redlatchtest.New(t, nil, node).Ping(t.Context()); !errors.Is(err, redlatch.ErrNoReply) {
+			t.Errorf("Ping = %v, want ErrNoReply", err)
+		}
+	})
 }
 
 func TestSubscriptionFollowsFaults(t *testing.T) {
