@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
@@ -13,7 +14,8 @@ import (
 )
 
 // Deposit reads an account's balance, adds to it, and writes it back. It may have committed even if it returns an
-// error, for example if ctx ends or the lock is lost during the commit.
+// error, for example if ctx ends or the lock is lost during the commit. If the error wraps [redlatch.ErrNotRun], it
+// has not.
 //
 //	CREATE TABLE accounts (id bigint PRIMARY KEY, balance bigint NOT NULL CHECK (balance >= 0))
 func Deposit(ctx context.Context, locks *redlatch.Provider, db *pgxpool.Pool, id, amount int64) error {
@@ -21,9 +23,9 @@ func Deposit(ctx context.Context, locks *redlatch.Provider, db *pgxpool.Pool, id
 		return fmt.Errorf("cannot deposit %d; the amount must be positive", amount)
 	}
 
-	lease, err := locks.Mutex(fmt.Sprintf("account/%d", id)).Lock(ctx)
+	lease, err := redlatch.Within(locks.Mutex(fmt.Sprintf("account/%d", id)), 5*time.Second).Lock(ctx)
 	if err != nil {
-		return err
+		return fmt.Errorf("%w: %w", redlatch.ErrNotRun, err) // as from Do, so the caller knows that a retry is safe
 	}
 	return lease.Run(ctx, func(ctx context.Context) error {
 		return pgx.BeginFunc(ctx, db, func(tx pgx.Tx) error { // commits before Run releases the lock
@@ -55,9 +57,10 @@ func Transfer(ctx context.Context, locks *redlatch.Provider, db *pgxpool.Pool, f
 	}
 
 	both, err := redlatch.LockAll(ctx,
-		locks.Mutex(fmt.Sprintf("account/%d", from)), locks.Mutex(fmt.Sprintf("account/%d", to)))
+		redlatch.Within(locks.Mutex(fmt.Sprintf("account/%d", from)), 5*time.Second),
+		redlatch.Within(locks.Mutex(fmt.Sprintf("account/%d", to)), 5*time.Second))
 	if err != nil {
-		return err
+		return fmt.Errorf("%w: %w", redlatch.ErrNotRun, err)
 	}
 
 	// Each fence locks a row. Taking them in the order of the names avoids a deadlock with a former holder.

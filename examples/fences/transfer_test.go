@@ -5,10 +5,13 @@ package fences_test
 import (
 	"context"
 	"errors"
+	"fmt"
 	"math"
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
@@ -106,6 +109,42 @@ func TestBadTransfersAndDepositsAreRejected(t *testing.T) {
 			t.Errorf("%+v: got %v", test, err)
 		}
 		wantBalances(t, db, 100, math.MaxInt64)
+	}
+}
+
+// The database is nil, because it must not be used.
+func TestPaymentWithoutItsLocksIsSafeToRetry(t *testing.T) {
+	for name, pay := range map[string]func(context.Context, *redlatch.Provider) error{
+		"deposit": func(ctx context.Context, locks *redlatch.Provider) error {
+			return fences.Deposit(ctx, locks, nil, ada, 1)
+		},
+		"transfer from": func(ctx context.Context, locks *redlatch.Provider) error {
+			return fences.Transfer(ctx, locks, nil, ada, grace, 1)
+		},
+		"transfer to": func(ctx context.Context, locks *redlatch.Provider) error {
+			return fences.Transfer(ctx, locks, nil, grace, ada, 1)
+		},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+			defer cancel()
+			node := &redlatchtest.Node{}
+			locks := redlatchtest.New(t, nil, node)
+			_, err := locks.Mutex(fmt.Sprint("account/", ada)).With(redlatch.LockOptions{TTL: time.Hour}).Lock(ctx)
+			check(t, err)
+
+			if err := pay(ctx, locks); !errors.Is(err, redlatch.ErrNotRun) || !errors.Is(err, redlatch.ErrNotAcquired) {
+				t.Errorf("%s: got %v for a busy account, want ErrNotRun and ErrNotAcquired", name, err)
+			}
+			if ctx.Err() != nil {
+				t.Fatalf("%s: the wait was not limited", name)
+			}
+
+			node.Fail(nil)
+			if err := pay(ctx, locks); !errors.Is(err, redlatch.ErrNotRun) || !errors.As(err, new(*redlatch.NodeError)) {
+				t.Errorf("%s: got %v in an outage, want ErrNotRun and a NodeError", name, err)
+			}
+		})
 	}
 }
 
