@@ -55,6 +55,7 @@ func TestEveryOperationOnAnInvalidLockFails(t *testing.T) {
 			"the limit is 0":                  locks.Semaphore("s", 0).With(goodTTL).LockerN(1),
 			"cannot acquire 2 permits":        locks.Semaphore("s", 1).LockerN(2),
 			"the hold time is 0s":             redlatch.HoldAtLeast(m, 0),
+			"30ns; it must be at least 1ms":   redlatch.HoldAtLeast(m, 30),
 			"at most 8760h":                   redlatch.HoldAtMost(m, 9000*time.Hour),
 			"the Locker is nil":               redlatch.WaitForReady(nil),
 			`lock "": invalid`:                redlatch.Within((*redlatch.Mutex)(nil), 0),
@@ -76,6 +77,15 @@ func TestEveryOperationOnAnInvalidLockFails(t *testing.T) {
 			}
 		}
 	})
+}
+
+func TestWatchRejectsAnIntervalWithoutAUnit(t *testing.T) {
+	var errs []error
+	for _, err := range election.Watch(fake.Timeout(t, time.Second), newForbiddenProvider(t).Mutex("m"), 30) {
+		errs = append(errs, err)
+	}
+	want.Equal(t, "results", len(errs), 1)
+	want.ErrorIs(t, errors.Join(errs...), redlatch.ErrInvalid)
 }
 
 // A mockLocker always returns the same lease.

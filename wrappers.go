@@ -64,7 +64,7 @@ func (w readyWait) Lock(ctx context.Context) (*Lease, error) {
 // and then run the job too. Make d half of the time between two runs. With the whole of that time, a run that starts
 // slightly early would be skipped; such a d suits a rate limit, as in "at most once an hour".
 //
-// Unless d is positive and at most a year, every operation returns [ErrInvalid].
+// Unless d is between 1 ms and one year, every operation returns [ErrInvalid].
 func HoldAtLeast(l Locker, d time.Duration) Locker {
 	apply := func(ctx context.Context, lease *Lease) error { return lease.HoldAtLeast(ctx, d) }
 	return holdLimit{wrapper: wrap(l), isMinimum: true, apply: apply}.checked(d)
@@ -74,7 +74,7 @@ func HoldAtLeast(l Locker, d time.Duration) Locker {
 // [ErrOverdue]. It is for work that might hang. A second HoldAtMost replaces the first, even if it is longer.
 //
 // The lock passes to the next waiter when the holder releases it, or when it expires. To have the nodes free
-// it after exactly d, use a fixed TTL instead; see [LockOptions]. Unless d is positive and at most a year, every
+// it after exactly d, use a fixed TTL instead; see [LockOptions]. Unless d is between 1 ms and one year, every
 // operation returns [ErrInvalid].
 func HoldAtMost(l Locker, d time.Duration) Locker {
 	apply := func(_ context.Context, lease *Lease) error { return lease.HoldAtMost(d) }

@@ -2,6 +2,7 @@ package election
 
 import (
 	"context"
+	"fmt"
 	"iter"
 	"time"
 
@@ -32,9 +33,14 @@ func Current(ctx context.Context, lock redlatch.Locker) (*Term, error) {
 	return &Term{Number: leader.Token, Leader: leader.Label, Since: leader.Since}, nil
 }
 
+// minWatchInterval keeps a number without a unit, which counts nanoseconds, from flooding the nodes.
+const minWatchInterval = time.Millisecond
+
 // Watch calls [Current] until ctx ends, pausing for interval between calls. It yields the first result and
 // then each change: a new term, nil when there is no leader, or an error when the nodes stop replying. It may
 // miss a term that is shorter than interval.
+//
+// If interval is less than 1 ms, Watch yields only an error that wraps [redlatch.ErrInvalid].
 func Watch(ctx context.Context, lock redlatch.Locker, interval time.Duration) iter.Seq2[*Term, error] {
 	type outcome struct {
 		failed, hasLeader bool
@@ -42,6 +48,12 @@ func Watch(ctx context.Context, lock redlatch.Locker, interval time.Duration) it
 	}
 
 	return func(yield func(*Term, error) bool) {
+		if interval < minWatchInterval {
+			yield(nil, fmt.Errorf("redlatch: election.Watch: %w: the interval is %v; it must be at least %v",
+				redlatch.ErrInvalid, interval, minWatchInterval))
+			return
+		}
+
 		var previous *outcome
 		for {
 			term, err := Current(ctx, lock)

@@ -95,8 +95,9 @@ func TestLeaseRejectsInvalidDurations(t *testing.T) {
 		want.ErrorIs(t, automatic.Extend(t.Context(), time.Second), core.ErrInvalid)
 		want.ErrorIs(t, fixed.Extend(t.Context(), 9*ms), core.ErrInvalid)
 		want.ErrorIs(t, fixed.Extend(t.Context(), 2*time.Minute), core.ErrInvalid)
-		want.ErrorIs(t, fixed.HoldAtLeast(t.Context(), 0), core.ErrInvalid)
-		want.ErrorIs(t, fixed.HoldAtMost(0), core.ErrInvalid)
+		want.ErrorIs(t, fixed.HoldAtLeast(t.Context(), ms-1), core.ErrInvalid)
+		want.ErrorIs(t, fixed.HoldAtMost(ms-1), core.ErrInvalid)
+		want.NoError(t, fixed.HoldAtLeast(t.Context(), ms))
 		want.Equal(t, "calls", node.Count("setttl")+node.Count("extend"), 0)
 	})
 }
