@@ -4,8 +4,10 @@ package engine_test
 
 import (
 	"context"
+	"runtime"
 	"testing"
 	"time"
+	"weak"
 
 	"github.com/redlatch/redlatch/core"
 	"github.com/redlatch/redlatch/internal/testkit/fake"
@@ -158,6 +160,20 @@ func TestOverdueLockIsKeptUntilTheHolderReleasesIt(t *testing.T) {
 		want.ErrorIs(t, lease.Release(t.Context()), core.ErrLost, core.ErrOverdue)
 		want.Equal(t, "extensions", node.Millis("extend"), []int{10000})
 		want.Equal(t, "releases", node.Millis("release"), []int{25000})
+	})
+}
+
+// A lease refers to its caller's context, and so perhaps to a whole request.
+func TestReleasedLeaseIsNotKeptInMemory(t *testing.T) {
+	fake.Run(t, func(t *testing.T) {
+		lease := fake.Lock(t, newMutex(t, nil, fake.NewNode()))
+		want.NoError(t, lease.HoldAtMost(24*time.Hour))
+		want.NoError(t, lease.Run(t.Context(), func(context.Context) error { return nil }))
+		released := weak.Make(lease)
+
+		fake.Sleep(time.Hour) // the runtime drops stopped timers lazily
+		runtime.GC()
+		want.Equal(t, "the lease has been collected", released.Value() == nil, true)
 	})
 }
 
