@@ -143,8 +143,8 @@ func (s *Scripter) execute(
 	return replies, nil
 }
 
-// isErrorReply reports whether a server has answered a command with err. redis.Nil has the type of such an error, but
-// no script of redlatch replies with nil, so it means that the client could not find its server.
+// isErrorReply reports whether a server has answered a command, or the handshake before it, with err. redis.Nil has the
+// type of such an error, but no script of redlatch replies with nil, so it means that the client found no server.
 func isErrorReply(err error) bool {
 	return errors.As(err, new(redis.Error)) && !errors.Is(err, redis.Nil)
 }

@@ -157,6 +157,9 @@ func TestSentinel(t *testing.T) {
 		check(t, newClient(t, addr).Do(t.Context(), set...).Err())
 	}
 
+	misspelled := fmt.Sprintf("redis+sentinel://%s?master_name=unknown", sentinel.Addrs()[0])
+	sh.withNodes(misspelled).run(`redlatch doctor --timeout 30s`).expect(2, "check master_name")
+
 	sh = sh.withNodes(fmt.Sprintf("redis+sentinel://%s?master_name=%s", sentinel.Addrs()[0], sentinel.Name()))
 	sh.exercise()
 

@@ -29,6 +29,7 @@ func TestErrorRepliesAreClassified(t *testing.T) {
 		"ERR IAM Authentication service is not available":     failure.Transient,
 		"IAM Authentication service is not available":         failure.Transient, // from rueidis
 		"ERR Exceeded limit of IAM Authentication requests":   failure.Transient,
+		"ERR No such master with that name":                   failure.Transient, // from Sentinel
 		"ERR Invalid argument":                                failure.Transient, // from twemproxy
 		"ERR Connection refused":                              failure.Transient, // from a proxy
 		"BUSYKEY Target key name already exists.":             failure.Permanent, // only starts like BUSY

@@ -8,6 +8,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/redis/go-redis/v9"
+
 	"github.com/redlatch/redlatch"
 	"github.com/redlatch/redlatch/internal/failure"
 )
@@ -85,6 +87,9 @@ func (d *diagnosis) explainScriptError() {
 		d.add(Error, "cannot run scripts: "+err.Error(), "check whether a proxy alters the replies")
 	case failure.Reply(err) != "":
 		d.add(Error, "cannot run scripts: "+err.Error(), permissionsFix)
+	case errors.Is(err, redis.Nil): // Sentinel's reply for a name that it does not know
+		d.report.Reachable = false
+		d.add(Error, err.Error(), "check master_name in the URL, and that Sentinel monitors a primary with that name")
 	case errors.As(err, new(*tls.CertificateVerificationError)):
 		d.report.Reachable = false
 		d.add(Error, err.Error(), "use the host name in the certificate, and name its authority with --cacert; "+
