@@ -158,7 +158,7 @@ func lockWhenIdle(ctx context.Context, lock redlatch.Locker) (*redlatch.Lease, e
 }
 
 func shutDown(locks *redlatch.Provider) error {
-	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
+	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second) // must outlast uninterruptible work
 	defer cancel()
 
 	err := locks.Shutdown(ctx)             // waits for the holders to finish

@@ -176,6 +176,17 @@ func TestCloseNamesOnlyTheLocksOfRunningFunctions(t *testing.T) {
 	})
 }
 
+func TestCloseReportsAFailedReleaseBesideARunningFunction(t *testing.T) {
+	run(t, 1, func(w *world) {
+		p := w.newProcess()
+		w.runFor(w.lock(p.mutex()), cadence)
+		w.lock(p.Mutex("idle"))
+		w.eachNode((*node).Pause)
+
+		w.wantError(p.Close(), errNode, redlatch.ErrNoReply, context.DeadlineExceeded)
+	})
+}
+
 func TestCloseDoesNotMistakeAHungReleaseForARunningFunction(t *testing.T) {
 	runLeases(t, func(w *world, p *process, lease *redlatch.Lease, _ redlatch.Locker) {
 		job := w.runFor(lease, time.Second)

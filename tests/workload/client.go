@@ -87,7 +87,7 @@ type provider struct {
 	closed    atomic.Bool               // Shutdown or Close has succeeded
 
 	mu         sync.Mutex
-	functions  int       // how many Do and election.Run are running
+	functions  int       // how many are running under Do or election.Run
 	lastReturn time.Time // of such a function
 }
 
@@ -162,7 +162,7 @@ func (w *worker) closeProvider(p *provider) {
 	c := w.newCall(context.Background(), "Close", p)
 	err := p.Close()
 
-	// Close may report a timeout only if a function has outlasted it.
+	// Close may report a timeout only if a function has outlasted it. checkError rejects one if c has no deadline.
 	if deadline := c.start.Add(w.config.Options.Timeout); p.hasRunFunctionSince(deadline) {
 		c.deadline = deadline
 	}
