@@ -14,8 +14,8 @@ import (
 )
 
 // Deposit reads an account's balance, adds to it, and writes it back. It may have committed even if it returns an
-// error, for example if ctx ends or the lock is lost during the commit. If the error wraps [redlatch.ErrNotRun], it
-// has not.
+// error, for example if ctx ends or the lock is lost during the commit. If the error wraps [redlatch.ErrNotRun],
+// nothing was committed.
 //
 //	CREATE TABLE accounts (id bigint PRIMARY KEY, balance bigint NOT NULL CHECK (balance >= 0))
 func Deposit(ctx context.Context, locks *redlatch.Provider, db *pgxpool.Pool, id, amount int64) error {
@@ -25,7 +25,7 @@ func Deposit(ctx context.Context, locks *redlatch.Provider, db *pgxpool.Pool, id
 
 	lease, err := redlatch.Within(locks.Mutex(fmt.Sprintf("account/%d", id)), 5*time.Second).Lock(ctx)
 	if err != nil {
-		return fmt.Errorf("%w: %w", redlatch.ErrNotRun, err) // as from Do, so the caller knows that a retry is safe
+		return fmt.Errorf("deposit to %d: %w: %w", id, redlatch.ErrNotRun, err) // this call is safe to retry
 	}
 	return lease.Run(ctx, func(ctx context.Context) error {
 		return pgx.BeginFunc(ctx, db, func(tx pgx.Tx) error { // commits before Run releases the lock
@@ -46,8 +46,8 @@ func Deposit(ctx context.Context, locks *redlatch.Provider, db *pgxpool.Pool, id
 	})
 }
 
-// Transfer moves money from one account to another, under the same locks as [Deposit]. It too may have committed even
-// if it returns an error.
+// Transfer moves money from one account to another, under the same locks as [Deposit]. It waits up to 5 s for each.
+// Errors are as for Deposit.
 func Transfer(ctx context.Context, locks *redlatch.Provider, db *pgxpool.Pool, from, to, amount int64) error {
 	if from == to { // LockAll allows that, and the second write would create money
 		return fmt.Errorf("cannot transfer from account %d to itself", from)
@@ -60,7 +60,7 @@ func Transfer(ctx context.Context, locks *redlatch.Provider, db *pgxpool.Pool, f
 		redlatch.Within(locks.Mutex(fmt.Sprintf("account/%d", from)), 5*time.Second),
 		redlatch.Within(locks.Mutex(fmt.Sprintf("account/%d", to)), 5*time.Second))
 	if err != nil {
-		return fmt.Errorf("%w: %w", redlatch.ErrNotRun, err)
+		return fmt.Errorf("transfer from %d to %d: %w: %w", from, to, redlatch.ErrNotRun, err)
 	}
 
 	// Each fence locks a row. Taking them in the order of the names avoids a deadlock with a former holder.
