@@ -9,6 +9,8 @@ import (
 
 // A client connects one provider to a node. A fault can block calls until long after the provider has been closed, so
 // the client ends those, as closing a Redis client does. The fault remains for the node's other providers.
+//
+// Subscribe needs no wrapper, because closing the provider ends its context.
 type client struct {
 	*Node
 	lifetime context.Context

@@ -59,6 +59,7 @@ func New(tb testing.TB, opts *redlatch.Options, nodes ...*Node) *redlatch.Provid
 		_ = locks.Close() // the test may have left the nodes failing
 		closeClients()
 		if slices.ContainsFunc(nodes, (*Node).hasBeenDisturbed) {
+			tracker.awaitReleases() // one that the fault has blocked is reported only now
 			awaitRetries()
 		}
 
