@@ -47,6 +47,11 @@
 // A subscription takes a connection from the blocking pool, and so does each batch of calls that waits for
 // replicas (Options.MinReplicas) or follows a READONLY, so do not make BlockingPoolSize small.
 //
+// # A server at maxclients
+//
+// The client panics on a goroutine of its own if a context ends just as it connects to a full server, which the adapter
+// avoids for its calls but cannot for the application's own commands with short deadlines.
+//
 // # Options.MinReplicas on Redis Cluster
 //
 // The client has no safe way to send WAIT on a pooled connection of a cluster, so every acquisition fails with

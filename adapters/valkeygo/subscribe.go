@@ -17,7 +17,8 @@ func (s *Scripter) Subscribe(ctx context.Context, channel string, ready func(), 
 	// The connection must never be released to the pool. The client would clean it up with commands of its own, and
 	// panic on one of its goroutines if the server refused them, as it does with BUSY or MISCONF.
 	conn, _ := s.client.Dedicate()
-	defer conn.Close()
+	closeConn := sync.OnceFunc(conn.Close)
+	defer closeConn()
 
 	// The client calls hooks on its own goroutine, which may still be running when the connection is closed.
 	var mu sync.Mutex
@@ -41,13 +42,18 @@ func (s *Scripter) Subscribe(ctx context.Context, channel string, ready func(), 
 			}
 		},
 	})
-	if err := conn.Do(ctx, conn.B().Subscribe().Channel(channel).Build()).Error(); err != nil {
-		return err
+
+	// A cluster client dials only now, and with RESP2 any client may. So ctx ends the command by closing the connection.
+	stop := context.AfterFunc(ctx, closeConn)
+	err := conn.Do(uninterrupted{ctx}, conn.B().Subscribe().Channel(channel).Build()).Error()
+	stop()
+	if err != nil {
+		return cmp.Or(ctx.Err(), err)
 	}
 
 	select {
 	case err := <-ended:
-		return cmp.Or(err, io.EOF)
+		return cmp.Or(ctx.Err(), err, io.EOF)
 	case <-ctx.Done():
 		return ctx.Err()
 	}

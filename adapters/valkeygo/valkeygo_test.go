@@ -185,7 +185,7 @@ func newWatchedClient(t *testing.T, mode valkey.ClientMode, opts valkey.ClientOp
 	opts.DialCtxFn = func(ctx context.Context, addr string, dialer *net.Dialer, _ *tls.Config) (net.Conn, error) {
 		c.dials.Add(1)
 		conn, err := dialer.DialContext(ctx, "tcp", addr)
-		return watchedConn{conn, &c.cleanups}, err
+		return watchedConn{conn, "PUNSUBSCRIBE", &c.cleanups}, err
 	}
 	c.Client = newClient(t, serverAddrs(t)[0], opts)
 	return c
@@ -193,13 +193,15 @@ func newWatchedClient(t *testing.T, mode valkey.ClientMode, opts valkey.ClientOp
 
 func (c *watchedClient) Mode() valkey.ClientMode { return c.mode }
 
+// A watchedConn counts how often a command is written to it.
 type watchedConn struct {
 	net.Conn
-	cleanups *atomic.Int32
+	command string
+	count   *atomic.Int32
 }
 
 func (c watchedConn) Write(data []byte) (int, error) {
-	c.cleanups.Add(int32(bytes.Count(data, []byte("PUNSUBSCRIBE"))))
+	c.count.Add(int32(bytes.Count(data, []byte(c.command))))
 	return c.Conn.Write(data)
 }
 

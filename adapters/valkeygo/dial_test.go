@@ -1,0 +1,162 @@
+// Code generated from adapters/rueidis/dial_test.go by scripts/valkeygo.sh; DO NOT EDIT.
+
+package valkeygo_test
+
+import (
+	"context"
+	"crypto/tls"
+	"errors"
+	"io"
+	"net"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/valkey-io/valkey-go"
+
+	adapter "github.com/redlatch/redlatch/adapters/valkeygo"
+	"github.com/redlatch/redlatch/core"
+	"github.com/redlatch/redlatch/internal/testkit/proxy"
+)
+
+// A fullServer imitates maxclients, which the tests cannot set because they share their servers.
+type fullServer struct {
+	refuser    net.Listener
+	room       atomic.Int32 // how many more connections reach the real server
+	refusals   atomic.Int32
+	handshakes atomic.Int32 // on refused connections
+	onRefusal  func(count int32)
+}
+
+func newFullServer(t *testing.T, room int32) *fullServer {
+	refuser, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { refuser.Close() })
+	go func() {
+		for {
+			conn, err := refuser.Accept()
+			if err != nil {
+				return
+			}
+			_, _ = io.WriteString(conn, "-ERR max number of clients reached\r\n")
+			conn.Close()
+		}
+	}()
+
+	f := &fullServer{refuser: refuser}
+	f.room.Store(room)
+	return f
+}
+
+func (f *fullServer) dial(_ context.Context, addr string, dialer *net.Dialer, _ *tls.Config) (net.Conn, error) {
+	if f.room.Add(-1) >= 0 {
+		return dialer.Dial("tcp", addr)
+	}
+	conn, err := dialer.Dial("tcp", f.refuser.Addr().String())
+	f.onRefusal(f.refusals.Add(1))
+	return watchedConn{conn, "HELLO", &f.handshakes}, err
+}
+
+// afterPause is a context in a process that has just resumed: its deadline is long past, but its timer has yet to fire.
+type afterPause struct{ context.Context }
+
+func (afterPause) Deadline() (time.Time, bool) { return time.Unix(1, 0), true }
+
+// A client that skips the handshake panics if it wins a race with itself, so this test also counts the handshakes.
+func TestContextEndsJustAsAFullServerIsDialed(t *testing.T) {
+	for name, tt := range map[string]struct {
+		opts    valkey.ClientOption
+		room    int32 // for connections after the client's first
+		refusal int32 // at which the context ends
+		call    func(context.Context, valkey.Client)
+	}{
+		"PipelineAndWait": {refusal: 1, call: func(ctx context.Context, client valkey.Client) {
+			_, _, _ = adapter.New(client).PipelineAndWait(ctx, []core.Call{script("return 1")}, 0, time.Second)
+		}},
+		"READONLY": {refusal: 1, call: func(ctx context.Context, client valkey.Client) {
+			_, _ = adapter.New(client).Eval(ctx, readOnly, []string{"k"}, nil)
+		}},
+		"Pipeline after READONLY": {room: 1, refusal: 1, call: func(ctx context.Context, client valkey.Client) {
+			s := adapter.New(client)
+			_, _ = s.Eval(context.Background(), readOnly, []string{"k"}, nil)
+			_, _ = s.Eval(ctx, "return 1", []string{"k"}, nil)
+		}},
+		"check for a closed client": {refusal: 2, call: func(ctx context.Context, client valkey.Client) {
+			closed := newClient(t, serverAddrs(t)[0], valkey.ClientOption{})
+			closed.Close()
+			client.Do(context.Background(), client.B().Arbitrary("QUIT").Build())
+			_, _ = adapter.New(&failingOver{client, closed}).Eval(ctx, "return 1", []string{"k"}, nil)
+		}},
+		"Subscribe": { // with RESP2, the client dials for the dedicated connection, the hooks, and the command
+			opts: valkey.ClientOption{AlwaysRESP2: true, DisableCache: true}, room: 1, refusal: 2,
+			call: func(ctx context.Context, client valkey.Client) {
+				_ = adapter.New(client).Subscribe(ctx, "channel", func() {}, func(string) {})
+			},
+		},
+	} {
+		for _, ending := range []string{"canceled", "deadline", "pause"} {
+			t.Run(name+"/"+ending, func(t *testing.T) {
+				server := newFullServer(t, 1+tt.room)
+				tt.opts.PipelineMultiplex, tt.opts.DialCtxFn = -1, server.dial
+				client := newClient(t, serverAddrs(t)[0], tt.opts)
+
+				callCtx, cancel := context.WithTimeout(ctx, time.Second)
+				defer cancel()
+				if ending == "pause" {
+					callCtx = afterPause{callCtx}
+				}
+				server.onRefusal = func(count int32) {
+					if count < tt.refusal {
+						return
+					}
+					if ending != "deadline" {
+						cancel()
+					}
+					<-callCtx.Done()
+					time.Sleep(20 * time.Millisecond) // lets the end reach other contexts
+				}
+				tt.call(callCtx, client)
+
+				refusals, handshakes := server.refusals.Load(), server.handshakes.Load()
+				if refusals < tt.refusal || handshakes != refusals {
+					t.Errorf("got %d refusals and %d handshakes, want at least %d and one for each", refusals, handshakes, tt.refusal)
+				}
+			})
+		}
+	}
+}
+
+func TestSubscribeEndsWithItsContextIfTheCommandGetsNoReply(t *testing.T) {
+	p, err := proxy.Start(serverAddrs(t)[0])
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(p.Close)
+	client := newClient(t, p.Addr(), valkey.ClientOption{ConnWriteTimeout: time.Hour})
+	p.Mark("unanswered")
+	p.ForgetAt(true)
+
+	subscribeCtx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	returned := make(chan error, 1)
+	go func() {
+		returned <- adapter.New(client).Subscribe(subscribeCtx, "unanswered", func() {}, func(string) {})
+	}()
+
+	waitCtx, stop := context.WithTimeout(ctx, 30*time.Second)
+	defer stop()
+	if err := p.Await(waitCtx, func(s proxy.Stats) bool { return s.Marked > 0 }); err != nil {
+		t.Fatal(err)
+	}
+	cancel()
+	select {
+	case err := <-returned:
+		if !errors.Is(err, context.Canceled) {
+			t.Errorf("Subscribe() = %v, want context.Canceled", err)
+		}
+	case <-waitCtx.Done():
+		t.Error("Subscribe has not returned")
+	}
+}
