@@ -32,9 +32,10 @@
 //
 // # Failovers
 //
-// The client follows the failovers of Sentinel and Redis Cluster. But if a DNS name or a proxy moves to a new
-// primary, it keeps its shared connection to the old one. After the first READONLY, the adapter therefore uses
-// the blocking pool. The application's own commands recover only if ConnLifetime is set, in versions that have it.
+// The client follows the failovers of Sentinel and Redis Cluster. With EnableRedirect it follows Valkey's too, because
+// the adapter sends an EXISTS after each READONLY. But if a DNS name or a proxy moves to a new primary, the client
+// keeps its shared connection to the old one. After the first READONLY, the adapter therefore uses the blocking
+// pool. The application's own commands recover only if ConnLifetime is set, in versions that have it.
 //
 // Each stale connection in that pool fails a call before the adapter closes it with QUIT, which the server must allow.
 // Extensions are retried about once a second, so a lease with the default Expiry is at risk if more than about 30 are

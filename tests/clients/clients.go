@@ -50,6 +50,9 @@ type Endpoint struct {
 	// SentinelRefresh is how often rueidis and valkey-go look for a new primary, in case they have missed the event.
 	SentinelRefresh time.Duration
 
+	// EnableRedirect makes rueidis and valkey-go follow the REDIRECT of a Valkey replica.
+	EnableRedirect bool
+
 	// Tuned selects the settings that change how a client behaves under faults.
 	Tuned bool
 }
@@ -80,8 +83,9 @@ func Dial(client string, e Endpoint) (s redlatch.Scripter, closeClient func(), e
 	case Rueidis:
 		c, err := rueidisclient.NewClient(rueidisclient.ClientOption{
 			InitAddress: addrs, DisableCache: e.Tuned,
-			Sentinel: rueidisclient.SentinelOption{MasterSet: e.PrimaryName, TopologyRefreshInterval: e.SentinelRefresh},
-			Username: e.Username, Password: e.Password, SelectDB: e.Database, TLSConfig: e.TLS,
+			Standalone: rueidisclient.StandaloneOption{EnableRedirect: e.EnableRedirect},
+			Sentinel:   rueidisclient.SentinelOption{MasterSet: e.PrimaryName, TopologyRefreshInterval: e.SentinelRefresh},
+			Username:   e.Username, Password: e.Password, SelectDB: e.Database, TLSConfig: e.TLS,
 		})
 		if err != nil {
 			return nil, nil, err
@@ -91,8 +95,9 @@ func Dial(client string, e Endpoint) (s redlatch.Scripter, closeClient func(), e
 	case ValkeyGo:
 		c, err := valkeyclient.NewClient(valkeyclient.ClientOption{
 			InitAddress: addrs, DisableCache: e.Tuned,
-			Sentinel: valkeyclient.SentinelOption{MasterSet: e.PrimaryName, TopologyRefreshInterval: e.SentinelRefresh},
-			Username: e.Username, Password: e.Password, SelectDB: e.Database, TLSConfig: e.TLS,
+			Standalone: valkeyclient.StandaloneOption{EnableRedirect: e.EnableRedirect},
+			Sentinel:   valkeyclient.SentinelOption{MasterSet: e.PrimaryName, TopologyRefreshInterval: e.SentinelRefresh},
+			Username:   e.Username, Password: e.Password, SelectDB: e.Database, TLSConfig: e.TLS,
 		})
 		if err != nil {
 			return nil, nil, err

@@ -21,6 +21,7 @@ import (
 	"github.com/redlatch/redlatch/internal/testkit/proxy"
 	"github.com/redlatch/redlatch/internal/tuning"
 	"github.com/redlatch/redlatch/observe"
+	"github.com/redlatch/redlatch/tests/clients"
 )
 
 // forEachImage runs test as a parallel subtest on each version of the server that is available.
@@ -232,6 +233,46 @@ func TestLeasesSurviveAddressMovingToNewPrimary(t *testing.T) {
 			h.mustRelease(t)
 		}
 	})
+}
+
+// After FAILOVER, Valkey redirects plain commands but answers scripts with READONLY. Only the locks use these clients.
+func TestLeasesFollowValkeyRedirect(t *testing.T) {
+	t.Parallel()
+	if !slices.Contains(redistest.Images(t), redistest.Valkey81) {
+		redistest.Skipf(t, "this test needs %s in a container", redistest.Valkey81)
+	}
+	servers := startServers(t, 2, &redistest.Config{Image: redistest.Valkey81})
+	primary, replica := servers[0], servers[1]
+	replica.follow(t, primary)
+
+	doc := readACLDoc(t)
+	e := endpointsWith(t, servers, doc.rights, doc.rightsFor(t, "rueidis and valkey-go"),
+		doc.rightsFor(t, "Their `EnableRedirect`, on Valkey"), doc.rightsFor(t, "`Options.MinReplicas`"))[0]
+	e.EnableRedirect = true
+
+	var holders []*holder
+	for _, c := range []client{defaultClient(clients.Rueidis), defaultClient(clients.ValkeyGo)} {
+		for minReplicas := range 2 {
+			opts := frequentExtensions()
+			opts.KeyPrefix, opts.MinReplicas = aclKeyPrefix, minReplicas
+			holders = append(holders, holdEveryKind(t, c.connect(t, opts, e), fmt.Sprint(c.name, "/MinReplicas=", minReplicas)))
+		}
+	}
+
+	for range 2 { // there and back, because later calls take another path through the adapter
+		primary.do(t, "FAILOVER")
+		primary, replica = replica, primary
+		replica.awaitReplicationFrom(t, primary)
+		for _, h := range holders {
+			awaitExtension(t, h.extended...)
+		}
+	}
+
+	rival := goRedisClient.connect(t, &redlatch.Options{KeyPrefix: aclKeyPrefix}, primary.endpoint())
+	for _, h := range holders {
+		h.mustStillHold(t, rival)
+		h.mustRelease(t)
+	}
 }
 
 // Over TLS, no client can see that the server has closed an idle connection until it uses it.
