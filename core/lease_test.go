@@ -88,6 +88,7 @@ func TestFirstCauseEndsEverythingThatDependsOnALease(t *testing.T) {
 	fake.Run(t, func(t *testing.T) {
 		lease, end := newLease(t.Context())
 		bound, lost := lease.Bind(t.Context()), lease.Lost()
+		want.Equal(t, "Lost returns the same channel again", lease.Lost() == lost, true)
 		end(core.ErrLost)
 		end(errWork)
 
