@@ -18,7 +18,8 @@ import (
 type Options struct {
 	// Discovers is for a client that finds its servers by itself, and says how: "a cluster client follows the
 	// slot map". Only the first address is then used, as a seed. The cases that need a proxy are skipped,
-	// because the client would bypass it.
+	// because the client would bypass it. They include every fault, so such an adapter needs a second run; see
+	// docs/adapters.md#cluster-and-sentinel-clients in the repository.
 	Discovers string
 
 	// MaxOverrun is how long a call to a hung server may outlive its context. It must exceed the client's own
@@ -71,7 +72,7 @@ func Run(t *testing.T, addrs []string, dial func(t *testing.T, addr string) core
 		s.addrs = addrs[:1]
 	}
 
-	var results summary
+	results := summary{discovers: s.opts.Discovers != ""}
 	runAll := func(cases []testCase) {
 		forEachConcurrently(cases, func(c testCase) { s.runSubtest(t, c, &results) })
 	}

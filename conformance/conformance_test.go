@@ -62,6 +62,16 @@ PASS
 	}
 }
 
+func TestRunWithDiscoversSaysThatFaultsWereNotTested(t *testing.T) {
+	opts := waive(allCases)
+	opts.Discovers = "a cluster client follows the slot map"
+
+	const want = `faults were not tested.*docs/adapters.md#cluster-and-sentinel-clients\nPASS`
+	if output := outputOfRun(t, opts); !regexp.MustCompile(want).MatchString(output) {
+		t.Errorf("got the output\n%s\nwant a match for\n%s", output, want)
+	}
+}
+
 func TestRunStopsIfAScripterCaseFails(t *testing.T) {
 	opts := waive(scripterCases)
 	delete(opts.Waive, "Scripter/ReplyTypes")

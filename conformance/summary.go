@@ -29,6 +29,8 @@ func (r *skipRecorder) Skipf(format string, args ...any) {
 
 // A summary collects the results of the cases in one run.
 type summary struct {
+	discovers bool // Options.Discovers is set
+
 	mu      sync.Mutex // for concurrent calls of add
 	passed  int
 	failed  []string
@@ -73,6 +75,10 @@ func (s *summary) String() string {
 	}
 	if s.notRun > 0 {
 		lines = append(lines, fmt.Sprintf("skipped until the Scripter cases pass: the other %d cases", s.notRun))
+	}
+	if s.discovers {
+		lines = append(lines, "faults were not tested, because Options.Discovers is set; they need a second run: "+
+			"https://github.com/redlatch/redlatch/blob/main/docs/adapters.md#cluster-and-sentinel-clients")
 	}
 	return strings.Join(lines, "\n  ")
 }

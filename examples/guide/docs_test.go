@@ -96,7 +96,8 @@ func TestLinksHaveTargets(t *testing.T) {
 // Error messages, comments and doctor name procedures by their anchors.
 func TestProceduresThatCodeNamesExist(t *testing.T) {
 	reference := regexp.MustCompile(`(docs/[\w-]+\.md)#([\w-]+)`)
-	for _, dir := range []string{"admin", "adapters/*", "core", "core/internal/*", "cmd/redlatch/internal/*", "owned"} {
+	dirs := []string{"admin", "adapters/*", "conformance", "core", "core/internal/*", "cmd/redlatch/internal/*", "owned"}
+	for _, dir := range dirs {
 		matches := reference.FindAllStringSubmatch(readPackage(t, dir), -1)
 		if len(matches) == 0 {
 			t.Errorf("%s names no procedure", dir)
