@@ -3,7 +3,9 @@
 //	locks, err := redlatch.New(&redlatch.Options{KeyPrefix: "lock:"}, redigo.New(pool))
 //
 // The adapter can share a pool with the rest of the program. Set the pool's MaxIdle, or redigo opens a connection
-// for every call. The adapter applies its own read timeout, and dials subscriptions outside the pool.
+// for every call. The adapter applies its own read timeout, and dials subscriptions outside the pool. The
+// pool's dial function must open a connection: one that it borrows from another pool is never returned after a
+// subscription.
 //
 // If the program runs SELECT on pooled connections, give the locks another pool: such a connection stays in the
 // other database, where a held lock is granted again.

@@ -3,9 +3,10 @@
 //	locks, err := redlatch.New(&redlatch.Options{KeyPrefix: "lock:"}, adapter.New(client)) // adapter is this package
 //
 // The locks can share a client with the rest of the program. Standalone servers and Redis Cluster need no
-// particular options. For Sentinel, set the client's Sentinel option like this:
+// particular options. For Sentinel, set these in the client's options:
 //
-//	rueidis.SentinelOption{
+//	opts.Dialer = net.Dialer{Timeout: time.Second}
+//	opts.Sentinel = rueidis.SentinelOption{
 //		MasterSet: "main",
 //		Dialer:    net.Dialer{Timeout: time.Second, KeepAlive: time.Second},
 //
@@ -16,7 +17,9 @@
 // misses the failover, and leases are lost. With it, the client recovers a few seconds after ConnWriteTimeout.
 //
 // Without TopologyRefreshInterval, the client can stay with the old primary until every replica follows the new
-// one. If a replica needs a full copy first, that can take long enough for leases to be lost.
+// one. If a replica needs a full copy first, that can take long enough for leases to be lost. With it, the
+// client cannot switch while a refresh is dialing a hung primary, hence the short Timeout in opts.Dialer: with the default
+// of 5 s and a down-after-milliseconds of 10 s, recovery took 20 s instead of 13 s, and some leases were lost.
 //
 // Scripts must reach the primary, which the adapter cannot check. Do not use a client with ReplicaOnly, or with
 // a SendToReplicas function that accepts commands that are not read-only. Nor may the program run SELECT on it: a
@@ -39,7 +42,8 @@
 // Extensions are retried about once a second, so a lease with the default Expiry is at risk if more than about 30 are
 // idle. That is likely with DisableAutoPipelining; set BlockingPoolCleanup to a third of Expiry.
 //
-// With DisableRetry, a failover can look like a closed client, which ends waiting calls with ErrClosed.
+// With DisableRetry, a failover can look like a closed client, which ends waiting calls with ErrClosed. So can one
+// with a RetryDelay that gives up, which happened with rueidis 1.0.75 but not with 1.0.80.
 //
 // # The blocking pool
 //

@@ -80,6 +80,7 @@ func dialRueidisExample(t testing.TB, e endpoint) core.Scripter {
 	t.Helper()
 	opts := rueidis.ClientOption{InitAddress: slices.Clone(e.Addrs)}
 	if e.PrimaryName != "" {
+		opts.Dialer = net.Dialer{Timeout: time.Second}
 		opts.Sentinel = rueidis.SentinelOption{
 			MasterSet: e.PrimaryName,
 			Dialer:    net.Dialer{Timeout: time.Second, KeepAlive: time.Second},
@@ -99,6 +100,7 @@ func dialValkeyExample(t testing.TB, e endpoint) core.Scripter {
 	t.Helper()
 	opts := valkey.ClientOption{InitAddress: slices.Clone(e.Addrs)}
 	if e.PrimaryName != "" {
+		opts.Dialer = net.Dialer{Timeout: time.Second}
 		opts.Sentinel = valkey.SentinelOption{
 			MasterSet: e.PrimaryName,
 			Dialer:    net.Dialer{Timeout: time.Second, KeepAlive: time.Second},
