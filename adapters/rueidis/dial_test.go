@@ -132,9 +132,9 @@ func TestSubscribeEndsWithItsContextIfTheCommandGetsNoReply(t *testing.T) {
 		t.Fatal(err)
 	}
 	t.Cleanup(p.Close)
-	client := newClient(t, p.Addr(), rueidis.ClientOption{ConnWriteTimeout: time.Hour})
 	p.Mark("unanswered")
 	p.ForgetAt(true)
+	client := newClient(t, p.Addr(), rueidis.ClientOption{ConnWriteTimeout: time.Hour})
 
 	subscribeCtx, cancel := context.WithCancel(ctx)
 	defer cancel()

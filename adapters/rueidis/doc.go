@@ -18,8 +18,8 @@
 //
 // Without TopologyRefreshInterval, the client can stay with the old primary until every replica follows the new
 // one. If a replica needs a full copy first, that can take long enough for leases to be lost. With it, the
-// client cannot switch while a refresh is dialing a hung primary, hence the short Timeout in opts.Dialer: with the default
-// of 5 s and a down-after-milliseconds of 10 s, recovery took 20 s instead of 13 s, and some leases were lost.
+// client cannot switch while a refresh waits for a hung primary, so opts.Dialer needs the short Timeout. Otherwise a
+// failover that Sentinel completes in 12 s takes the client 20 s, and can cost leases too.
 //
 // Scripts must reach the primary, which the adapter cannot check. Do not use a client with ReplicaOnly, or with
 // a SendToReplicas function that accepts commands that are not read-only. Nor may the program run SELECT on it: a
@@ -33,17 +33,20 @@
 //
 // # Failovers
 //
-// The client follows the failovers of Sentinel and Redis Cluster. With EnableRedirect it follows Valkey's too, because
-// the adapter sends an EXISTS after each READONLY. But if a DNS name or a proxy moves to a new primary, the client
-// keeps its shared connection to the old one. After the first READONLY, the adapter therefore uses the blocking
-// pool. The application's own commands recover only if ConnLifetime is set, in versions that have it.
+// The client follows the failovers of Sentinel and Redis Cluster. But if a DNS name or a proxy moves to a new
+// primary, it keeps its shared connection to the old one. After the first READONLY, the adapter therefore uses
+// the blocking pool. The application's own commands recover only if ConnLifetime is set, in versions that have it.
 //
 // Each stale connection in that pool fails a call before the adapter closes it with QUIT, which the server must allow.
 // Extensions are retried about once a second, so a lease with the default Expiry is at risk if more than about 30 are
 // idle. That is likely with DisableAutoPipelining; set BlockingPoolCleanup to a third of Expiry.
 //
-// With DisableRetry, a failover can look like a closed client, which ends waiting calls with ErrClosed. So can one
-// with a RetryDelay that gives up, which happened with rueidis 1.0.75 but not with 1.0.80.
+// With EnableRedirect, the client follows Valkey's FAILOVER once a call has failed with READONLY, after which the adapter
+// sends an EXISTS. So keep the former primary running as a replica, and use redlatch.WaitForReady in a program that may
+// start with its address. Never make two servers replicas of each other, even briefly: the client would dial them in a loop.
+//
+// With DisableRetry, a failover can look like a closed client, which ends waiting calls with ErrClosed. A RetryDelay
+// that gives up has the same effect in rueidis 1.0.75, but did not in 1.0.80.
 //
 // # The blocking pool
 //
@@ -52,8 +55,9 @@
 //
 // # A server at maxclients
 //
-// The client panics on a goroutine of its own if a context ends just as it connects to a full server, which the adapter
-// avoids for its calls but cannot for the application's own commands with short deadlines.
+// The client panics on a goroutine of its own if it gives up between the dial and the handshake with a full server. The
+// adapter's calls avoid that, but the application's own commands with short deadlines can still crash the program, and so
+// can a dial function or an AuthCredentialsFn that takes over a second, or an AuthCredentialsFn that fails.
 //
 // # Options.MinReplicas on Redis Cluster
 //

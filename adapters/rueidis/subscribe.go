@@ -41,7 +41,8 @@ func (s *Scripter) Subscribe(ctx context.Context, channel string, ready func(), 
 		},
 	})
 
-	// A cluster client dials only now, and with RESP2 any client may. So ctx ends the command by closing the connection.
+	// A cluster client dials only now, and with RESP2 any client may, which ctx must not interrupt; see dial.go. Once the
+	// client has a connection, closing that ends the command.
 	stop := context.AfterFunc(ctx, closeConn)
 	err := conn.Do(uninterrupted{ctx}, conn.B().Subscribe().Channel(channel).Build()).Error()
 	stop()

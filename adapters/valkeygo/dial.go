@@ -10,16 +10,19 @@ import (
 )
 
 // A server at maxclients sends its refusal before it reads anything. If a call's context ends between the dial and the
-// handshake, the client takes that for a reply to no command, and panics on a goroutine of its own. So the adapter never
-// passes its caller's context to a call that may dial.
+// handshake, the client takes that for a reply to no command, and panics on a goroutine of its own. This file keeps
+// the adapter's calls from ending at that moment.
 
-// handshakeGrace is how long after its deadline a call on the blocking pool is canceled. It is ample for a client that
-// has dialed to start its handshake, even on a busy machine.
-const handshakeGrace = time.Second
+// A call on the blocking pool is canceled handshakeGrace after its deadline. That is ample for a client that has dialed to
+// start its handshake, even on a busy machine. The time is counted in steps, so a pause of the process uses up only one.
+const (
+	handshakeGrace = time.Second
+	graceSteps     = 20
+)
 
 // doBlocking sends commands on a connection of the blocking pool. Once it has started, only the deadline of ctx ends it.
 //
-// The client applies that deadline to its sockets, so no dial succeeds after it. But a wait for a full pool, or for
+// The client applies that deadline to its sockets, so a dial ends there too. But a wait for a full pool, or for
 // a connection that is pipelining, ends only when the context is canceled.
 func (s *Scripter) doBlocking(ctx context.Context, cmds ...valkey.Completed) []valkey.ValkeyResult {
 	deadline, ok := ctx.Deadline() // redlatch always sets one
@@ -30,8 +33,12 @@ func (s *Scripter) doBlocking(ctx context.Context, cmds ...valkey.Completed) []v
 	sendCtx, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	defer cancel()
 
-	// With a single timer, a pause of the process could use up the grace period too.
-	timer := time.AfterFunc(time.Until(deadline), func() { time.AfterFunc(handshakeGrace, cancel) })
+	timer := time.AfterFunc(time.Until(deadline), func() {
+		for range graceSteps {
+			time.Sleep(handshakeGrace / graceSteps)
+		}
+		cancel()
+	})
 	defer timer.Stop()
 
 	return s.client.DoMulti(withDeadline{sendCtx, deadline}, cmds...)
@@ -46,7 +53,8 @@ type withDeadline struct {
 func (c withDeadline) Deadline() (time.Time, bool) { return c.deadline, true }
 
 // uninterrupted is a context for a command that the client retries, and so may dial for at any time. Only Err shows
-// that it has ended. The client checks that between attempts, but the context that it derives for a dial never ends early.
+// that it has ended, which stops the retries. The client derives another context for each dial and handshake, and
+// without Done, the end does not reach that one.
 type uninterrupted struct{ context.Context }
 
 func (uninterrupted) Deadline() (time.Time, bool) { return time.Time{}, false }

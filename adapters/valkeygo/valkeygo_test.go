@@ -146,7 +146,7 @@ func TestSentinelAndClusterClientsKeepTheirConnectionsAfterReadOnly(t *testing.T
 	}
 }
 
-func TestQuitWaitsForAFullPoolOnlyUntilTheContextEnds(t *testing.T) {
+func TestQuitDoesNotWaitForAFullPoolForever(t *testing.T) {
 	client := newClient(t, serverAddrs(t)[0], valkey.ClientOption{BlockingPoolSize: 1})
 	conn, _ := client.Dedicate()
 	defer conn.Close()
@@ -156,6 +156,34 @@ func TestQuitWaitsForAFullPoolOnlyUntilTheContextEnds(t *testing.T) {
 	_, err := adapter.New(client).Eval(shortCtx, readOnly, []string{"k"}, nil)
 	if !strings.Contains(fmt.Sprint(err), "READONLY") || shortCtx.Err() == nil {
 		t.Errorf("Eval() = %v, want READONLY once the context has ended", err)
+	}
+}
+
+// A stuckOnRedirect client spends all of a plain command's time on a redirect that it cannot follow.
+type stuckOnRedirect struct {
+	valkey.Client
+	sent []string // the first command of each pipeline that had time left
+}
+
+func (c *stuckOnRedirect) DoMulti(ctx context.Context, cmds ...valkey.Completed) []valkey.ValkeyResult {
+	name := cmds[0].Commands()[0]
+	if ctx.Err() == nil {
+		c.sent = append(c.sent, name)
+	}
+	if name == "EXISTS" {
+		<-ctx.Done()
+	}
+	return c.Client.DoMulti(ctx, cmds...)
+}
+
+func TestQuitIsSentEvenIfARedirectUsesUpTheTime(t *testing.T) {
+	client := &stuckOnRedirect{Client: newClient(t, serverAddrs(t)[0], valkey.ClientOption{})}
+	shortCtx, cancel := context.WithTimeout(ctx, time.Second)
+	defer cancel()
+
+	_, _ = adapter.New(client).Eval(shortCtx, readOnly, []string{"k"}, nil)
+	if got, want := strings.Join(client.sent, " "), "EVAL EXISTS QUIT"; got != want {
+		t.Errorf("the adapter sent %s, want %s", got, want)
 	}
 }
 
