@@ -6,6 +6,8 @@ import (
 	"errors"
 	"io"
 	"net"
+	"os/exec"
+	"runtime"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -57,11 +59,6 @@ func (f *fullServer) dial(_ context.Context, addr string, dialer *net.Dialer, _ 
 	return watchedConn{conn, "HELLO", &f.handshakes}, err
 }
 
-// afterPause is a context in a process that has just resumed: its deadline is long past, but its timer has yet to fire.
-type afterPause struct{ context.Context }
-
-func (afterPause) Deadline() (time.Time, bool) { return time.Unix(1, 0), true }
-
 // A client that skips the handshake panics if it wins a race with itself, so this test also counts the handshakes.
 func TestContextEndsJustAsAFullServerIsDialed(t *testing.T) {
 	for name, tt := range map[string]struct {
@@ -94,7 +91,7 @@ func TestContextEndsJustAsAFullServerIsDialed(t *testing.T) {
 			},
 		},
 	} {
-		for _, ending := range []string{"canceled", "deadline", "pause"} {
+		for _, ending := range []string{"canceled", "deadline"} {
 			t.Run(name+"/"+ending, func(t *testing.T) {
 				server := newFullServer(t, 1+tt.room)
 				tt.opts.PipelineMultiplex, tt.opts.DialCtxFn = -1, server.dial
@@ -102,14 +99,11 @@ func TestContextEndsJustAsAFullServerIsDialed(t *testing.T) {
 
 				callCtx, cancel := context.WithTimeout(ctx, time.Second)
 				defer cancel()
-				if ending == "pause" {
-					callCtx = afterPause{callCtx}
-				}
 				server.onRefusal = func(count int32) {
 					if count < tt.refusal {
 						return
 					}
-					if ending != "deadline" {
+					if ending == "canceled" {
 						cancel()
 					}
 					<-callCtx.Done()
@@ -123,6 +117,31 @@ func TestContextEndsJustAsAFullServerIsDialed(t *testing.T) {
 				}
 			})
 		}
+	}
+}
+
+// This test pauses the whole process, so it must not be parallel.
+func TestProcessIsPausedJustAsAFullServerIsDialed(t *testing.T) {
+	if runtime.GOOS == "windows" {
+		t.Skip("this test needs SIGSTOP")
+	}
+	server := newFullServer(t, 1)
+	client := newClient(t, serverAddrs(t)[0], rueidis.ClientOption{PipelineMultiplex: -1, DialCtxFn: server.dial})
+
+	callCtx, cancel := context.WithTimeout(ctx, time.Second)
+	defer cancel()
+	server.onRefusal = func(int32) {
+		<-callCtx.Done()
+		time.Sleep(20 * time.Millisecond) // lets the grace period begin
+		if err := exec.Command("sh", "-c", "kill -STOP $PPID && sleep 2; kill -CONT $PPID").Run(); err != nil {
+			t.Error(err)
+		}
+		time.Sleep(20 * time.Millisecond) // lets overdue timers fire
+	}
+	_, _, _ = adapter.New(client).PipelineAndWait(callCtx, []core.Call{script("return 1")}, 0, time.Second)
+
+	if refusals, handshakes := server.refusals.Load(), server.handshakes.Load(); refusals != 1 || handshakes != 1 {
+		t.Errorf("got %d refusals and %d handshakes, want one of each", refusals, handshakes)
 	}
 }
 

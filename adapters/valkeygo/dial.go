@@ -13,14 +13,16 @@ import (
 // handshake, the client takes that for a reply to no command, and panics on a goroutine of its own. This file keeps
 // the adapter's calls from ending at that moment.
 
-// A call on the blocking pool is canceled handshakeGrace after its deadline. That is ample for a client that has dialed to
-// start its handshake, even on a busy machine. The time is counted in steps, so a pause of the process uses up only one.
+// A call on the blocking pool is canceled handshakeGrace after its deadline. That is ample for a client that has
+// dialed to start its handshake, even on a busy machine. The time is counted in steps, so a pause of the process uses
+// up only one.
 const (
 	handshakeGrace = time.Second
 	graceSteps     = 20
 )
 
-// doBlocking sends commands on a connection of the blocking pool. Once it has started, only the deadline of ctx ends it.
+// doBlocking sends commands on a connection of the blocking pool. Once it has started, only the deadline of ctx ends
+// it.
 //
 // The client applies that deadline to its sockets, so a dial ends there too. But a wait for a full pool, or for
 // a connection that is pipelining, ends only when the context is canceled.

@@ -43,9 +43,10 @@
 // Extensions are retried about once a second, so a lease with the default Expiry is at risk if more than about 30 are
 // idle. That is likely with DisableAutoPipelining; set BlockingPoolCleanup to a third of Expiry.
 //
-// With EnableRedirect, the client follows Valkey's FAILOVER once a call has failed with READONLY, after which the adapter
-// sends an EXISTS. So keep the former primary running as a replica, and use redlatch.WaitForReady in a program that may
-// start with its address. Never make two servers replicas of each other, even briefly: the client would dial them in a loop.
+// With EnableRedirect, the client follows Valkey's FAILOVER: after a call fails with READONLY, the adapter sends an
+// EXISTS, which the former primary redirects. So keep that server running as a replica, and use redlatch.WaitForReady
+// in a program that may start with that server's address. Never make two servers replicas of each other, even
+// briefly, or the client dials them in a loop.
 //
 // With DisableRetry, a failover can look like a closed client, which ends waiting calls with ErrClosed. A RetryDelay
 // that gives up has the same effect in valkey-go 1.0.75, but did not in 1.0.80.
@@ -57,9 +58,10 @@
 //
 // # A server at maxclients
 //
-// The client panics on a goroutine of its own if it gives up between the dial and the handshake with a full server. The
-// adapter's calls avoid that, but the application's own commands with short deadlines can still crash the program, and so
-// can a dial function or an AuthCredentialsFn that takes over a second, or an AuthCredentialsFn that fails.
+// The client panics on a goroutine of its own if it gives up between the dial and the handshake with a full server.
+// The adapter's calls avoid that, but the application's own commands with short deadlines can still crash the
+// program, and so can a dial function or an AuthCredentialsFn that takes over a second, or an AuthCredentialsFn that
+// fails.
 //
 // # Options.MinReplicas on Redis Cluster
 //

@@ -146,7 +146,7 @@ func TestSentinelAndClusterClientsKeepTheirConnectionsAfterReadOnly(t *testing.T
 	}
 }
 
-func TestQuitDoesNotWaitForAFullPoolForever(t *testing.T) {
+func TestReadOnlyDoesNotWaitForAFullPoolForever(t *testing.T) {
 	client := newClient(t, serverAddrs(t)[0], valkey.ClientOption{BlockingPoolSize: 1})
 	conn, _ := client.Dedicate()
 	defer conn.Close()
@@ -159,7 +159,8 @@ func TestQuitDoesNotWaitForAFullPoolForever(t *testing.T) {
 	}
 }
 
-// A stuckOnRedirect client spends all of a plain command's time on a redirect that it cannot follow.
+// A stuckOnRedirect client spends all of a plain command's time on a redirect that it cannot follow. It does the same
+// with QUIT, which must therefore have a timeout.
 type stuckOnRedirect struct {
 	valkey.Client
 	sent []string // the first command of each pipeline that had time left
@@ -170,7 +171,7 @@ func (c *stuckOnRedirect) DoMulti(ctx context.Context, cmds ...valkey.Completed)
 	if ctx.Err() == nil {
 		c.sent = append(c.sent, name)
 	}
-	if name == "EXISTS" {
+	if name != "EVAL" {
 		<-ctx.Done()
 	}
 	return c.Client.DoMulti(ctx, cmds...)
