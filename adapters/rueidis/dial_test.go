@@ -8,6 +8,8 @@ import (
 	"net"
 	"os/exec"
 	"runtime"
+	"runtime/pprof"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -143,6 +145,39 @@ func TestProcessIsPausedJustAsAFullServerIsDialed(t *testing.T) {
 	if refusals, handshakes := server.refusals.Load(), server.handshakes.Load(); refusals != 1 || handshakes != 1 {
 		t.Errorf("got %d refusals and %d handshakes, want one of each", refusals, handshakes)
 	}
+}
+
+func TestGracePeriodEndsWithItsCall(t *testing.T) {
+	isRunning := func() bool {
+		var stacks strings.Builder
+		_ = pprof.Lookup("goroutine").WriteTo(&stacks, 1)
+		return strings.Contains(stacks.String(), ".doBlocking.func")
+	}
+	// await counts steps, as the grace period does, so a busy machine slows both. It gives up after half of them.
+	await := func(running bool) {
+		for step := 0; isRunning() != running; step++ {
+			if step == 10 {
+				t.Errorf("the grace period is running: %t, want %t", !running, running)
+				return
+			}
+			time.Sleep(50 * time.Millisecond)
+		}
+	}
+
+	server := newFullServer(t, 1)
+	client := newClient(t, serverAddrs(t)[0], rueidis.ClientOption{PipelineMultiplex: -1, DialCtxFn: server.dial})
+	callCtx, cancel := context.WithTimeout(ctx, time.Second)
+	defer cancel()
+	server.onRefusal = func(int32) {
+		<-callCtx.Done()
+		await(true)
+	}
+	_, _, _ = adapter.New(client).PipelineAndWait(callCtx, []core.Call{script("return 1")}, 0, time.Second)
+
+	if server.refusals.Load() == 0 {
+		t.Error("the call has not dialed")
+	}
+	await(false)
 }
 
 func TestSubscribeEndsWithItsContextIfTheCommandGetsNoReply(t *testing.T) {
