@@ -47,6 +47,32 @@ func TestThereIsNoDefaultNode(t *testing.T) {
 	sh.run(`redlatch run job -- true`).expect(64, "no nodes are configured")
 }
 
+func TestURLWithAnIgnoredPartIsRefused(t *testing.T) {
+	const (
+		cluster  = "redis+cluster://" + deadAddr
+		sentinel = "redis+sentinel://" + deadAddr
+		server   = "redis://" + deadAddr
+	)
+	sh := newShell(t, 0)
+	for url, want := range map[string]string{
+		cluster + "/3":                            "only database 0",
+		cluster + "/0/3":                          "only database 0",
+		cluster + "?db=3":                         "only database 0",
+		server + "/3?db=0":                        "more than one database",
+		server + "?db=3&db=0":                     "more than one database",
+		sentinel + "/3?master_name=a&db=0":        "more than one database",
+		sentinel + "?master_name=a&master_name=b": "more than one master_name",
+		"unix://run/redis.sock":                   "three slashes",
+	} {
+		sh.withNodes(url).run(`redlatch run -n job -- true`).expect(64, "node 0: ", want)
+	}
+
+	// These are accepted, and fail only because there is no server.
+	for _, url := range []string{cluster + "/", cluster + "/0", server + "/3?db=3", "unix:///missing.sock?db=3"} {
+		sh.withNodes(url).run(`redlatch run -n job -- true`).expect(69)
+	}
+}
+
 func TestPasswordsStaySecret(t *testing.T) {
 	const sentinel = "redis+sentinel://" + deadAddr + "?master_name=main"
 	sh := newShell(t, 1)
@@ -193,6 +219,8 @@ func TestCluster(t *testing.T) {
 
 	// This prefix keeps all locks on one shard.
 	sh.run(`redlatch doctor --prefix {app}:`).expect(1, "node 0 (").without("error:", "unsafe:")
+
+	sh.withNodes(servers[0].Addr()).run(`redlatch doctor`).expect(2, "redis+cluster://").without("password")
 }
 
 func TestTLS(t *testing.T) {

@@ -26,7 +26,7 @@ Exit codes:
     0  no problems were found
     1  locks work, but there are warnings, or a node is down
     2  some type of lock does not work, or is unsafe
-    3  locks work, but the Redis user lacks a permission that a check needs`
+    3  locks work, but the server denies or omits something that a check needs`
 
 // The exit codes of doctor are those of a Nagios plugin.
 const (

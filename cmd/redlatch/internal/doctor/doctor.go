@@ -64,7 +64,7 @@ const (
 	Unsafe  Level = "unsafe"  // the server can grant a lock twice in normal operation
 	Error   Level = "error"   // the server grants no locks
 	Warning Level = "warning" // locks work, but are slower or would not survive some event, such as a restart
-	Unknown Level = "unknown" // the user lacks a permission that a check needs
+	Unknown Level = "unknown" // the server denies or omits something that a check needs
 )
 
 // Has reports whether r has a finding of the given level.
@@ -86,6 +86,7 @@ func Examine(ctx context.Context, locks *redlatch.Provider, nodes []Node) ([]Rep
 		wg.Go(func() {
 			eachServer(ctx, node, opts.KeyPrefix+name, func(server Node, key string) {
 				p := &prober{client: server.Client, sentinel: server.Sentinel, node: i, opts: opts, key: key}
+				_, p.isListedAsCluster = node.Client.(*redis.ClusterClient)
 				report := diagnose(p.probe(ctx), opts)
 				report.Node, report.Addr = i, server.Addr
 

@@ -26,9 +26,15 @@ func TestMain(m *testing.M) {
 	m.Run()
 }
 
+// These have every field of INFO and CLUSTER INFO that a check needs.
+const (
+	healthy = "redis_version:8.0.2\nrole:master\nconnected_slaves:0\naof_enabled:1\nrdb_last_bgsave_status:ok\n" +
+		"uptime_in_seconds:3600\nmaxmemory:100\nused_memory:1\nmaxmemory_policy:noeviction\ncluster_enabled:0\n"
+	healthyCluster = "cluster_state:ok\ncluster_slots_ok:16384\ncluster_known_nodes:3\ncluster_size:3\n"
+)
+
 // The command's own tests cover the findings that are easy to provoke on a real server.
 func TestDiagnose(t *testing.T) {
-	const healthy = "redis_version:8.0.2\nrole:master\naof_enabled:1\nuptime_in_seconds:3600\nmaxmemory:0\n"
 	guarded := redlatch.Options{RestartGuard: time.Minute}
 	infoDenied := []failedCommand{{"INFO", "NOPERM"}}
 
@@ -51,7 +57,9 @@ func TestDiagnose(t *testing.T) {
 		{name: "INFO denied with a guard", facts: facts{failedCommands: infoDenied}, opts: guarded,
 			level: Error, problem: "INFO"},
 
-		{name: "eviction without a limit", info: "maxmemory_policy:allkeys-lru"},
+		{name: "eviction without a limit", info: "maxmemory:0\nmaxmemory_policy:allkeys-lru"},
+		{name: "eviction with an unknown limit", info: "maxmemory:\nmaxmemory_policy:allkeys-lru",
+			level: Unsafe, problem: "may evict"},
 		{name: "enough memory", info: "maxmemory:100\nused_memory:90"},
 		{name: "nearly full", info: "maxmemory:100\nused_memory:97", level: Warning, problem: "97%"},
 
@@ -63,7 +71,7 @@ func TestDiagnose(t *testing.T) {
 		{name: "known replica is disconnected", facts: facts{knownReplicas: []string{"b:1"}},
 			level: Warning, problem: `knows ["b:1"], but connected_slaves is 0`},
 		{name: "a shard's replica is disconnected", info: "cluster_enabled:1", level: Warning, problem: "the cluster knows",
-			facts: facts{knownReplicas: []string{"b:1"}, clusterInfo: parseFields("cluster_state:ok\ncluster_slots_ok:16384")}},
+			facts: facts{knownReplicas: []string{"b:1"}, clusterInfo: parseFields(healthyCluster)}},
 		{name: "Sentinel still names a demoted primary", info: "role:slave", facts: facts{knownReplicas: []string{"b:1"}},
 			level: Error, problem: "this is a replica"},
 		{name: "list of replicas denied", facts: facts{knownReplicasErr: errors.New("NOPERM")},
@@ -72,7 +80,7 @@ func TestDiagnose(t *testing.T) {
 
 		{name: "CLUSTER INFO denied", info: "cluster_enabled:1", level: Unknown, problem: "CLUSTER INFO"},
 		{name: "slots missing", info: "cluster_enabled:1", level: Error, problem: "10923 of 16384",
-			facts: facts{clusterInfo: parseFields("cluster_state:ok\ncluster_slots_ok:10923")}},
+			facts: facts{clusterInfo: parseFields(healthyCluster + "cluster_slots_ok:10923")}},
 
 		{name: "clock behind", facts: facts{clockOffset: -time.Minute}, level: Warning, problem: "clock"},
 		{name: "scripts not atomic", facts: facts{scriptsInterleave: true}, level: Unsafe, problem: "not atomic"},
@@ -93,6 +101,54 @@ func TestDiagnose(t *testing.T) {
 				t.Errorf("got %+v, want %q with %q", got, tt.level, tt.problem)
 			}
 		})
+	}
+}
+
+func TestMissingFieldIsUnknown(t *testing.T) {
+	for name := range parseFields(healthy + healthyCluster) {
+		f := facts{
+			info: parseFields(healthy + "cluster_enabled:1\nconnected_slaves:1"), clusterInfo: parseFields(healthyCluster),
+			knownReplicas: []string{"b:1"},
+		}
+		delete(f.info, name)
+		delete(f.clusterInfo, name)
+		opts := redlatch.Options{MinReplicas: 1}
+		if name != "aof_enabled" { // which does not matter with a guard
+			opts.RestartGuard = time.Minute
+		}
+
+		r := diagnose(f, opts)
+		if len(r.Findings) != 1 || !r.Has(Unknown) || !strings.HasSuffix(r.Findings[0].Problem, name) {
+			t.Errorf("without %s, got %+v", name, r.Findings)
+		}
+		if r.Persistence == "no append-only file" {
+			t.Errorf("without %s, the server is said to have %s", name, r.Persistence)
+		}
+	}
+}
+
+// The same key is on one of the shards, and elsewhere for the others, so this covers both ways of finding out.
+func TestOneServerOfAClusterIsDetected(t *testing.T) {
+	addrs := redistest.Addrs(redistest.StartCluster(t, nil))
+	namesClusterURL := func(client redis.UniversalClient, prefix string) bool {
+		defer client.Close()
+		p := &prober{client: client, key: prefix + t.Name(), opts: redlatch.Options{KeyPrefix: prefix}}
+		return slices.ContainsFunc(diagnose(p.probe(t.Context()), p.opts).Findings, func(f Finding) bool {
+			return f.Level == Error && strings.Contains(f.Fix, "redis+cluster")
+		})
+	}
+
+	for _, prefix := range []string{"app:", "{app}:"} {
+		for _, addr := range addrs {
+			if !namesClusterURL(redis.NewClient(&redis.Options{Addr: addr}), prefix) {
+				t.Errorf("with the prefix %q, %s passes for a standalone server", prefix, addr)
+			}
+		}
+
+		// A cluster client serves all slots and passes on a shard's INFO, as a proxy may.
+		if namesClusterURL(redis.NewClusterClient(&redis.ClusterOptions{Addrs: addrs}), prefix) {
+			t.Errorf("with the prefix %q, a proxy is mistaken for a shard", prefix)
+		}
 	}
 }
 
