@@ -69,6 +69,34 @@ func TestCloseReleasesLeasesAndEndsWaits(t *testing.T) {
 	})
 }
 
+func TestLastTryOfAReleaseFollowsTheRedirect(t *testing.T) {
+	fake.Run(t, func(t *testing.T) {
+		node := fake.NewNode()
+		eng := fake.NewEngine(t, nil, node)
+		lease := fake.Lock(t, redlock.NewMutex(eng, "m"))
+
+		// The refusal arrives while Close is waiting for the background work.
+		node.On("release", fake.After(150*ms, fake.ReadOnly), fake.OK)
+		node.On("redirect", fake.After(50*ms, fake.OK))
+		want.ErrorIs(t, lease.Release(fake.Timeout(t, ms)), context.DeadlineExceeded)
+		want.NoError(t, eng.Close())
+		want.Equal(t, "releases", node.Millis("release"), []int{0, 200})
+	})
+}
+
+func TestCloseEndsAProbeForARedirect(t *testing.T) {
+	fake.Run(t, func(t *testing.T) {
+		node := fake.NewNode()
+		node.On("acquire", fake.ReadOnly)
+		node.On("redirect", fake.Hang)
+		eng := fake.NewEngine(t, nil, node)
+		want.ErrorContains(t, tryLockErr(t, redlock.NewMutex(eng, "m")), "READONLY")
+
+		want.NoError(t, eng.Close())
+		want.ErrorIs(t, node.Last("redirect").Context.Err(), context.Canceled)
+	})
+}
+
 func TestCloseEndsALockWhoseFirstAttemptHangs(t *testing.T) {
 	fake.Run(t, func(t *testing.T) {
 		node := fake.NewNode()

@@ -60,6 +60,16 @@ func SlotMigrating(err error) bool {
 	return rule.Migration
 }
 
+// NeedsRedirect reports whether err is a replica's refusal of a script, which it might have redirected if the script
+// had declared that it writes. It is false for Redis 6, where a script cannot declare that.
+func NeedsRedirect(err error) bool {
+	if HasCode(err, "READONLY") {
+		isRedis6 := strings.Contains(err.Error(), "-READONLY ")
+		return !isRedis6
+	}
+	return strings.HasPrefix(Reply(err), valkeyNonLocalKey)
+}
+
 func findRule(reply string) (Rule, bool) {
 	for _, rule := range Rules {
 		rest, ok := strings.CutPrefix(reply, rule.Prefix)

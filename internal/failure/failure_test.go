@@ -26,6 +26,7 @@ func TestErrorRepliesAreClassified(t *testing.T) {
 		"BUSY Redis is busy running a script.":                failure.Transient,
 		"ERR max number of clients + cluster connections":     failure.Transient,
 		"ERR Unable to execute command 'exists' in script":    failure.Transient,
+		"ERR Attempted to access a non local key":             failure.Transient,
 		"ERR IAM Authentication service is not available":     failure.Transient,
 		"IAM Authentication service is not available":         failure.Transient, // from rueidis
 		"ERR Exceeded limit of IAM Authentication requests":   failure.Transient,

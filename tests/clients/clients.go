@@ -53,6 +53,9 @@ type Endpoint struct {
 	// EnableRedirect makes rueidis and valkey-go follow the REDIRECT of a Valkey replica.
 	EnableRedirect bool
 
+	// ReadsFromReplicas makes rueidis and valkey-go send read-only commands to the replicas of a Cluster.
+	ReadsFromReplicas bool
+
 	// Tuned selects the settings that change how a client behaves under faults.
 	Tuned bool
 }
@@ -81,24 +84,32 @@ func Dial(client string, e Endpoint) (s redlatch.Scripter, closeClient func(), e
 		return redigo.New(pool), func() { _ = pool.Close() }, nil
 
 	case Rueidis:
-		c, err := rueidisclient.NewClient(rueidisclient.ClientOption{
+		opts := rueidisclient.ClientOption{
 			InitAddress: addrs, DisableCache: e.Tuned,
 			Standalone: rueidisclient.StandaloneOption{EnableRedirect: e.EnableRedirect},
 			Sentinel:   rueidisclient.SentinelOption{MasterSet: e.PrimaryName, TopologyRefreshInterval: e.SentinelRefresh},
 			Username:   e.Username, Password: e.Password, SelectDB: e.Database, TLSConfig: e.TLS,
-		})
+		}
+		if e.ReadsFromReplicas {
+			opts.SendToReplicas = func(cmd rueidisclient.Completed) bool { return cmd.IsReadOnly() }
+		}
+		c, err := rueidisclient.NewClient(opts)
 		if err != nil {
 			return nil, nil, err
 		}
 		return rueidis.New(c), c.Close, nil
 
 	case ValkeyGo:
-		c, err := valkeyclient.NewClient(valkeyclient.ClientOption{
+		opts := valkeyclient.ClientOption{
 			InitAddress: addrs, DisableCache: e.Tuned,
 			Standalone: valkeyclient.StandaloneOption{EnableRedirect: e.EnableRedirect},
 			Sentinel:   valkeyclient.SentinelOption{MasterSet: e.PrimaryName, TopologyRefreshInterval: e.SentinelRefresh},
 			Username:   e.Username, Password: e.Password, SelectDB: e.Database, TLSConfig: e.TLS,
-		})
+		}
+		if e.ReadsFromReplicas {
+			opts.SendToReplicas = func(cmd valkeyclient.Completed) bool { return cmd.IsReadOnly() }
+		}
+		c, err := valkeyclient.NewClient(opts)
 		if err != nil {
 			return nil, nil, err
 		}

@@ -62,6 +62,7 @@ func (in *Interpreter) Eval(source string, keys, args []string, do func(command 
 	in.mu.Lock()
 	defer in.mu.Unlock()
 	in.sources[source] = true
+	source = strings.TrimPrefix(source, "#!lua") // this line is for the server
 
 	kind, value := in.exchangeLocked([]any{source, keys, args})
 	for kind == "call" {

@@ -14,6 +14,7 @@ import (
 	"github.com/redlatch/redlatch"
 	"github.com/redlatch/redlatch/conformance/redistest"
 	"github.com/redlatch/redlatch/internal/keys"
+	"github.com/redlatch/redlatch/tests/clients"
 )
 
 // A cluster is a Redis Cluster with three shards.
@@ -42,6 +43,18 @@ func startClusterOf(t *testing.T, image redistest.Image, nodeTimeout time.Durati
 func startReplicatedCluster(t *testing.T, nodeTimeout time.Duration) *cluster {
 	t.Helper()
 	return startReplicatedClusterOf(t, "", nodeTimeout)
+}
+
+// startClusterForPlannedFailover starts a replicated cluster that does not fail over by itself.
+func startClusterForPlannedFailover(t *testing.T) *cluster {
+	t.Helper()
+
+	// On a busy machine, Redis 8.0.2 sometimes hangs when it has stepped down, after logging "Ignore stale message".
+	var image redistest.Image
+	if slices.Contains(redistest.Images(t), redistest.Valkey81) {
+		image = redistest.Valkey81
+	}
+	return startReplicatedClusterOf(t, image, waitLimit)
 }
 
 func startReplicatedClusterOf(t *testing.T, image redistest.Image, nodeTimeout time.Duration) *cluster {
@@ -218,6 +231,38 @@ func TestLeasesSurviveKilledClusterPrimary(t *testing.T) {
 	}
 	for _, w := range waiters {
 		mustRelease(t, w.mustAcquire(t))
+	}
+}
+
+// A former primary runs the scripts of a client that may read from replicas, instead of redirecting them. Only the
+// locks use these clients.
+func TestLeasesSurvivePlannedFailoverWithReadsFromReplicas(t *testing.T) {
+	t.Parallel()
+	cluster := startClusterForPlannedFailover(t)
+	primary, replica, tag := cluster.primaries[0], cluster.replicas[0], shardTags[0]
+	if strings.HasPrefix(primary.info("redis_version"), "6.") {
+		t.Skip("on Redis 6, these clients need ShardsRefreshInterval")
+	}
+	e := cluster.endpoint()
+	e.ReadsFromReplicas = true
+
+	var holders []*holder
+	for _, name := range []string{clients.Rueidis, clients.ValkeyGo} {
+		holders = append(holders, holdEveryKind(t, defaultClient(name).connect(t, frequentExtensions(), e), tag+name))
+	}
+	replica.awaitReplicationFrom(t, primary)
+	replica.do(t, "CLUSTER", "FAILOVER")
+	eventually(t, "the primary has stepped down", func() bool { return primary.info("role") == "slave" })
+
+	rival := goRedisClient.connect(t, nil, endpoint{Addrs: []string{replica.Addr()}, IsCluster: true})
+	for _, h := range holders {
+		h.mustStillHold(t, rival)
+		h.mustRelease(t)
+	}
+
+	evalStats := primary.control.InfoMap(t.Context(), "commandstats").Item("Commandstats", "cmdstat_eval")
+	if evalStats == "" || strings.Contains(evalStats, "rejected_calls=0") {
+		t.Error("the former primary has redirected no probe")
 	}
 }
 

@@ -113,13 +113,7 @@ func (g *sentinelGroup) awaitEqualOffsets(t *testing.T) {
 
 func TestProcedureFailOverOnACluster(t *testing.T) {
 	t.Parallel()
-
-	// On a busy machine, Redis 8.0.2 sometimes hangs when it has stepped down, after logging "Ignore stale message".
-	var image redistest.Image
-	if slices.Contains(redistest.Images(t), redistest.Valkey81) {
-		image = redistest.Valkey81
-	}
-	c := startReplicatedClusterOf(t, image, waitLimit)
+	c := startClusterForPlannedFailover(t)
 	s := startService(t, connectInTurn(t, clusterClients, nil, c.endpoint()))
 
 	for i, replica := range c.replicas {

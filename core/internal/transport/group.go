@@ -1,6 +1,7 @@
 package transport
 
 import (
+	"context"
 	"sync/atomic"
 	"time"
 
@@ -18,6 +19,7 @@ type Group struct {
 	wallClock wallClock       // nil for the machine's own
 	nodes     []*Node
 	marks     marks
+	redirects redirects
 
 	lastPause   atomic.Pointer[pause]
 	lastBacklog atomic.Pointer[time.Time] // see recordBacklog
@@ -34,6 +36,7 @@ func NewGroup(
 		g.nodes = append(g.nodes, newNode(g, i, scripter))
 	}
 	g.marks.writtenAt = make([]Instant, len(scripters))
+	g.redirects.ctx, g.redirects.cancel = context.WithCancel(context.Background())
 	return g
 }
 

@@ -34,6 +34,7 @@ var (
 // Failures of the server and of the network.
 var (
 	Loading     = Error("LOADING Redis is loading the dataset in memory")
+	ReadOnly    = Error("READONLY You can't write against a read only replica.")
 	NoAuth      = Error("NOAUTH Authentication required.")
 	WrongType   = Error("WRONGTYPE Operation against a key holding the wrong kind of value")
 	Unreachable = Reply(&net.OpError{Op: "dial", Net: "tcp", Err: syscall.ECONNREFUSED})
