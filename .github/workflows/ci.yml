@@ -10,7 +10,7 @@ permissions:
 
 env:
   GOWORK: 'off' # go.work is for editors, and would make the oldest Go switch to a newer version
-  REDLATCH_SERVERS: containers # the official images; a test that cannot run fails instead of being left out
+  REDLATCH_SERVERS: containers # the official images; a missing server fails its tests, but two of the command's skip without root
 
 jobs:
   lint:
