@@ -84,7 +84,7 @@ func (n *Node) Recover() {
 }
 
 // Restart ends the node's fault and erases its data, as restarting a server without persistence does. A holder
-// learns that its lock is gone in about a second, or at once by calling [core.Lease.Confirm].
+// learns that its lock is gone within two seconds, or at once by calling [core.Lease.Confirm].
 func (n *Node) Restart() {
 	// Fencing tokens follow the clock, so they would repeat if a restart took no virtual time.
 	time.Sleep(time.Millisecond)

@@ -22,11 +22,11 @@ lock, or is held through another library.`
 
 const revokeHelp = `Take a lock away from its holder.
 
-The holder can no longer extend the lock, and usually finds out in about a
-second. A "redlatch run" command, or a program that uses Lease.ReleaseRequested,
-finds out at once, and the owner of an owned lock at its next call. Others get
-the lock when the holder releases it or when it expires, so revoking does not
-create a second holder.
+The holder can no longer extend the lock, and usually finds out within two
+seconds. A "redlatch run" command, or a program that uses
+Lease.ReleaseRequested, finds out at once, and the owner of an owned lock at its
+next call. Others get the lock when the holder releases it or when it expires,
+so revoking does not create a second holder.
 
 With --now the lock is free at once. The next holder may then start while the
 revoked one is still working, so first make sure that its process has exited:
