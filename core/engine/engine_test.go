@@ -72,29 +72,40 @@ func TestCloseReleasesLeasesAndEndsWaits(t *testing.T) {
 func TestLastTryOfAReleaseFollowsTheRedirect(t *testing.T) {
 	fake.Run(t, func(t *testing.T) {
 		node := fake.NewNode()
-		eng := fake.NewEngine(t, nil, node)
+		eng := fake.NewEngine(t, nil, node, fake.NewNode(), fake.NewNode())
 		lease := fake.Lock(t, redlock.NewMutex(eng, "m"))
+		fake.Sleep(0)
 
 		// The refusal arrives while Close is waiting for the background work.
 		node.On("release", fake.After(150*ms, fake.ReadOnly), fake.OK)
 		node.On("redirect", fake.After(50*ms, fake.OK))
-		want.ErrorIs(t, lease.Release(fake.Timeout(t, ms)), context.DeadlineExceeded)
+		want.NoError(t, lease.Release(t.Context()))
 		want.NoError(t, eng.Close())
 		want.Equal(t, "releases", node.Millis("release"), []int{0, 200})
 	})
 }
 
 func TestCloseEndsAProbeForARedirect(t *testing.T) {
-	fake.Run(t, func(t *testing.T) {
-		node := fake.NewNode()
-		node.On("acquire", fake.ReadOnly)
-		node.On("redirect", fake.Hang)
-		eng := fake.NewEngine(t, nil, node)
-		want.ErrorContains(t, tryLockErr(t, redlock.NewMutex(eng, "m")), "READONLY")
+	for name, tt := range map[string]struct {
+		onProbe  fake.Handler
+		closedAt time.Duration
+	}{
+		"it ends with its context": {fake.Hang, 500 * ms},
+		"it returns later":         {fake.After(time.Second, fake.OK), time.Second},
+		"it outlasts the Timeout":  {fake.After(time.Minute, fake.OK), 3500 * ms},
+	} {
+		fake.Subtest(t, name, func(t *testing.T) {
+			node := fake.NewNode()
+			node.On("acquire", fake.ReadOnly)
+			node.On("redirect", tt.onProbe)
+			eng := fake.NewEngine(t, nil, node)
+			want.ErrorContains(t, tryLockErr(t, redlock.NewMutex(eng, "m")), "READONLY") // after 500 ms
 
-		want.NoError(t, eng.Close())
-		want.ErrorIs(t, node.Last("redirect").Context.Err(), context.Canceled)
-	})
+			want.NoError(t, eng.Close())
+			want.Equal(t, "time", fake.Now(), tt.closedAt)
+			want.ErrorIs(t, node.Last("redirect").Context.Err(), context.Canceled)
+		})
+	}
 }
 
 func TestCloseEndsALockWhoseFirstAttemptHangs(t *testing.T) {

@@ -64,7 +64,7 @@ func SlotMigrating(err error) bool {
 // had declared that it writes. It is false for Redis 6, where a script cannot declare that.
 func NeedsRedirect(err error) bool {
 	if HasCode(err, "READONLY") {
-		isRedis6 := strings.Contains(err.Error(), "-READONLY ")
+		isRedis6 := strings.Contains(err.Error(), "-READONLY ") // it wraps the reply in a script error
 		return !isRedis6
 	}
 	return strings.HasPrefix(Reply(err), valkeyNonLocalKey)

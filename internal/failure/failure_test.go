@@ -99,6 +99,7 @@ func TestPredicates(t *testing.T) {
 		{err: errors.New("OOM command not allowed, on @user_script:7."), rejected: true},
 		{err: errors.New("ERR ACL failure in script: no permissions, on @user_script:9.")},
 		{err: errors.New("TRYAGAIN Multiple keys request"), rejected: true, migrating: true},
+		{err: errors.New("ERR Attempted to access a non local key"), rejected: true},
 		{err: errors.New("ERR Connection timed out")}, // the proxy may have passed the call on
 	} {
 		err := nest(tt.err)

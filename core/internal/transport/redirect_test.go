@@ -47,9 +47,12 @@ func TestOnlyAReplicasRefusalIsFollowedByAProbe(t *testing.T) {
 func TestRefusedMarkIsFollowedByAProbe(t *testing.T) {
 	fake.Run(t, func(t *testing.T) {
 		server := newReplica(fake.After(50*ms, fake.OK))
-		server.On("mark", fake.ReadOnly)
+		server.On("mark", fake.Loading, fake.ReadOnly)
+		node := newGroup(t, nil, server, fake.NewNode()).Nodes()[0]
+		want.ErrorContains(t, callErr(t, node), "LOADING")
+		want.Equal(t, "probes after another error", server.Count("redirect"), 0)
 
-		want.ErrorContains(t, callErr(t, newGroup(t, nil, server, fake.NewNode()).Nodes()[0]), "READONLY")
+		want.ErrorContains(t, callErr(t, node), "READONLY")
 		want.Equal(t, "time taken", fake.Now(), 50*ms)
 		want.Equal(t, "keys of the probe", server.Last("redirect").Keys, server.Last("mark").Keys)
 	})
@@ -106,36 +109,16 @@ func TestRefusedCallDoesNotDelayTheRestOfItsBatch(t *testing.T) {
 		server := newReplica(fake.Hang)
 		node := newNode(t, nil, server)
 		occupyAllSlots(t, node, server, fake.After(10*ms, fake.OK))
-		server.On("work", fake.OK, fake.ReadOnly, fake.OK)
-		calls := sendMany(t, node, "key", 3)
+		server.On("work", fake.OK, fake.ReadOnly, fake.OK, fake.ReadOnly)
+		calls := sendMany(t, node, "key", 4)
 
 		want.NoError(t, calls[2].wait().Err)
 		want.Equal(t, "time taken", fake.Now(), 10*ms)
-		want.Equal(t, "size of the batch", server.Last("work").BatchSize, 3)
+		want.Equal(t, "size of the batch", server.Last("work").BatchSize, 4)
 		want.ErrorContains(t, calls[1].wait().Err, "READONLY")
+		want.ErrorContains(t, calls[3].wait().Err, "READONLY")
 		want.Equal(t, "keys of the probe", server.Last("redirect").Keys, []string{"key1"})
 	})
-}
-
-func TestCloseWaitsForTheProbe(t *testing.T) {
-	for name, tt := range map[string]struct {
-		onProbe fake.Handler
-		takes   time.Duration
-	}{
-		"it ends with its context": {fake.Hang, 0},
-		"it returns later":         {fake.After(time.Second, fake.OK), time.Second},
-		"it outlasts the wait":     {fake.After(time.Minute, fake.OK), 2 * time.Second},
-	} {
-		fake.Subtest(t, name, func(t *testing.T) {
-			server := newReplica(tt.onProbe)
-			group := newGroup(t, nil, server)
-			send(t, group.Nodes()[0], "key")
-
-			group.Close(fake.Timeout(t, 2*time.Second))
-			want.Equal(t, "time taken", fake.Now(), tt.takes)
-			want.ErrorIs(t, server.Last("redirect").Context.Err(), context.Canceled)
-		})
-	}
 }
 
 // A contextIgnorer sends scripts even if their context has ended.
@@ -145,11 +128,11 @@ func (c contextIgnorer) Eval(ctx context.Context, source string, keys, args []st
 	return c.Node.Eval(context.WithoutCancel(ctx), source, keys, args)
 }
 
-func TestNoProbeIsSentAfterClose(t *testing.T) {
+func TestNoProbeIsSentOnceTheyAreStopped(t *testing.T) {
 	fake.Run(t, func(t *testing.T) {
 		server := newReplica(fake.OK)
 		group := newGroup(t, nil, contextIgnorer{server})
-		group.Close(t.Context())
+		group.StopProbes(t.Context())
 
 		want.ErrorContains(t, callErr(t, group.Nodes()[0]), "READONLY")
 		want.Equal(t, "time taken", fake.Now(), 0)
