@@ -55,14 +55,16 @@ func TestURLWithAnIgnoredPartIsRefused(t *testing.T) {
 	)
 	sh := newShell(t, 0)
 	for url, want := range map[string]string{
-		cluster + "/3":                            "only database 0",
-		cluster + "/0/3":                          "only database 0",
-		cluster + "?db=3":                         "only database 0",
-		server + "/3?db=0":                        "more than one database",
-		server + "?db=3&db=0":                     "more than one database",
-		sentinel + "/3?master_name=a&db=0":        "more than one database",
-		sentinel + "?master_name=a&master_name=b": "more than one master_name",
-		"unix://run/redis.sock":                   "three slashes",
+		cluster + "/3":                               "only database 0",
+		cluster + "/0/3":                             "only database 0",
+		cluster + "?db=3":                            "only database 0",
+		server + "/3?db=0":                           "more than one database",
+		server + "?db=3&db=0":                        "more than one database",
+		sentinel + "/3?master_name=a&db=0":           "more than one database",
+		sentinel + "?master_name=a&master_name=b":    "more than one master_name",
+		"redis+cluster://?addr=" + deadAddr:          "no host",
+		sentinel + "?master_name=a&route_randomly=1": "locks need the primary",
+		"unix://run/redis.sock":                      "three slashes",
 	} {
 		sh.withNodes(url).run(`redlatch run -n job -- true`).expect(64, "node 0: ", want)
 	}
@@ -221,6 +223,7 @@ func TestCluster(t *testing.T) {
 	sh.run(`redlatch doctor --prefix {app}:`).expect(1, "node 0 (").without("error:", "unsafe:")
 
 	sh.withNodes(servers[0].Addr()).run(`redlatch doctor`).expect(2, "redis+cluster://").without("password")
+	sh.withNodes(servers[0].Addr()+"/3").run(`redlatch doctor`).expect(2, "redis+cluster").without("password")
 }
 
 func TestTLS(t *testing.T) {

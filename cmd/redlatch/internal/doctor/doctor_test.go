@@ -79,6 +79,8 @@ func TestDiagnose(t *testing.T) {
 		{name: "several primaries", info: "crdt_guid:8", level: Unsafe, problem: "Active-Active"},
 
 		{name: "CLUSTER INFO denied", info: "cluster_enabled:1", level: Unknown, problem: "CLUSTER INFO"},
+		{name: "other slots denied", info: "cluster_enabled:1", level: Unknown, problem: "all slots",
+			facts: facts{otherSlotsErr: errors.New("NOPERM"), clusterInfo: parseFields(healthyCluster)}},
 		{name: "slots missing", info: "cluster_enabled:1", level: Error, problem: "10923 of 16384",
 			facts: facts{clusterInfo: parseFields(healthyCluster + "cluster_slots_ok:10923")}},
 
@@ -134,7 +136,7 @@ func TestOneServerOfAClusterIsDetected(t *testing.T) {
 		defer client.Close()
 		p := &prober{client: client, key: prefix + t.Name(), opts: redlatch.Options{KeyPrefix: prefix}}
 		return slices.ContainsFunc(diagnose(p.probe(t.Context()), p.opts).Findings, func(f Finding) bool {
-			return f.Level == Error && strings.Contains(f.Fix, "redis+cluster")
+			return strings.Contains(f.Fix, "redis+cluster")
 		})
 	}
 
@@ -148,6 +150,23 @@ func TestOneServerOfAClusterIsDetected(t *testing.T) {
 		// A cluster client serves all slots and passes on a shard's INFO, as a proxy may.
 		if namesClusterURL(redis.NewClusterClient(&redis.ClusterOptions{Addrs: addrs}), prefix) {
 			t.Errorf("with the prefix %q, a proxy is mistaken for a shard", prefix)
+		}
+	}
+
+	for _, addr := range addrs {
+		admin := redis.NewClient(&redis.Options{Addr: addr})
+		defer admin.Close()
+		for prefix, infoRule := range map[string]string{"app:": "-info", "{app}:": "+info"} {
+			rule := []any{"ACL", "SETUSER", "app", "reset", "on", ">secret", "~" + prefix + "*", "+@all", infoRule}
+			if err := admin.Do(t.Context(), rule...).Err(); err != nil {
+				t.Fatal(err)
+			}
+			if !namesClusterURL(redis.NewClient(&redis.Options{Addr: addr, Username: "app", Password: "secret"}), prefix) {
+				t.Errorf("for a user with %v, %s passes for a standalone server", rule, addr)
+			}
+		}
+		if denials, err := admin.Do(t.Context(), "ACL", "LOG", 100).Slice(); err != nil || len(denials) > 10 {
+			t.Errorf("the ACL LOG of %s has %d entries (error: %v), want only a few", addr, len(denials), err)
 		}
 	}
 }
