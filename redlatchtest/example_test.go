@@ -77,7 +77,7 @@ func ExampleNode_Restart() {
 	err = lease.Run(context.Background(), func(ctx context.Context) error {
 		node.Restart()
 
-		// Otherwise the holder would find out about a second later.
+		// Otherwise the holder would find out up to two seconds later.
 		_ = lease.Confirm(ctx)
 
 		fmt.Println("context:", ctx.Err())
