@@ -136,11 +136,13 @@ func TestOneServerOfAClusterIsDetected(t *testing.T) {
 		defer client.Close()
 		p := &prober{client: client, key: prefix + t.Name(), opts: redlatch.Options{KeyPrefix: prefix}}
 		return slices.ContainsFunc(diagnose(p.probe(t.Context()), p.opts).Findings, func(f Finding) bool {
-			return strings.Contains(f.Fix, "redis+cluster")
+			wasDenied := strings.Contains(f.Problem, "NOPERM")
+			return strings.Contains(f.Fix, "redis+cluster") && (f.Level == Error || wasDenied)
 		})
 	}
 
-	for _, prefix := range []string{"app:", "{app}:"} {
+	// The last prefix shares a slot with the first key of tryOtherSlots, so only its other keys can tell.
+	for _, prefix := range []string{"app:", "{app}:", "{" + namePrefix + "}"} {
 		for _, addr := range addrs {
 			if !namesClusterURL(redis.NewClient(&redis.Options{Addr: addr}), prefix) {
 				t.Errorf("with the prefix %q, %s passes for a standalone server", prefix, addr)
