@@ -180,7 +180,8 @@ func compile(source string) (*lua.FunctionProto, error) {
 	if p, ok := compiled.Load(source); ok {
 		return p.(*lua.FunctionProto), nil
 	}
-	chunk, err := parse.Parse(strings.NewReader(source), "user_script")
+	body := strings.TrimPrefix(source, "#!lua") // this line is for the server
+	chunk, err := parse.Parse(strings.NewReader(body), "user_script")
 	if err != nil {
 		return nil, err
 	}
