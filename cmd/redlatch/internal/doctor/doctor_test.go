@@ -132,25 +132,29 @@ func TestMissingFieldIsUnknown(t *testing.T) {
 // The same key is on one of the shards, and elsewhere for the others, so this covers both ways of finding out.
 func TestOneServerOfAClusterIsDetected(t *testing.T) {
 	addrs := redistest.Addrs(redistest.StartCluster(t, nil))
-	namesClusterURL := func(client redis.UniversalClient, prefix string) bool {
+
+	// clusterLevel returns the level of the finding that advises redis+cluster, or "" if there is none.
+	clusterLevel := func(client redis.UniversalClient, prefix string) Level {
 		defer client.Close()
 		p := &prober{client: client, key: prefix + t.Name(), opts: redlatch.Options{KeyPrefix: prefix}}
-		return slices.ContainsFunc(diagnose(p.probe(t.Context()), p.opts).Findings, func(f Finding) bool {
-			wasDenied := strings.Contains(f.Problem, "NOPERM")
-			return strings.Contains(f.Fix, "redis+cluster") && (f.Level == Error || wasDenied)
-		})
+		for _, f := range diagnose(p.probe(t.Context()), p.opts).Findings {
+			if strings.Contains(f.Fix, "redis+cluster") {
+				return f.Level
+			}
+		}
+		return ""
 	}
 
 	// The last prefix shares a slot with the first key of tryOtherSlots, so only its other keys can tell.
 	for _, prefix := range []string{"app:", "{app}:", "{" + namePrefix + "}"} {
 		for _, addr := range addrs {
-			if !namesClusterURL(redis.NewClient(&redis.Options{Addr: addr}), prefix) {
+			if clusterLevel(redis.NewClient(&redis.Options{Addr: addr}), prefix) != Error {
 				t.Errorf("with the prefix %q, %s passes for a standalone server", prefix, addr)
 			}
 		}
 
 		// A cluster client serves all slots and passes on a shard's INFO, as a proxy may.
-		if namesClusterURL(redis.NewClusterClient(&redis.ClusterOptions{Addrs: addrs}), prefix) {
+		if clusterLevel(redis.NewClusterClient(&redis.ClusterOptions{Addrs: addrs}), prefix) != "" {
 			t.Errorf("with the prefix %q, a proxy is mistaken for a shard", prefix)
 		}
 	}
@@ -163,7 +167,7 @@ func TestOneServerOfAClusterIsDetected(t *testing.T) {
 			if err := admin.Do(t.Context(), rule...).Err(); err != nil {
 				t.Fatal(err)
 			}
-			if !namesClusterURL(redis.NewClient(&redis.Options{Addr: addr, Username: "app", Password: "secret"}), prefix) {
+			if clusterLevel(redis.NewClient(&redis.Options{Addr: addr, Username: "app", Password: "secret"}), prefix) == "" {
 				t.Errorf("for a user with %v, %s passes for a standalone server", rule, addr)
 			}
 		}
