@@ -86,7 +86,8 @@ func (s *Scripter) execute(ctx context.Context, calls []core.Call, waitArgs []an
 		return nil, translate(err)
 	}
 
-	if slices.ContainsFunc(replies, isReadOnly) {
+	// A reply that arrives after its call was abandoned may come from a primary that was replaced during a stall.
+	if slices.ContainsFunc(replies, isReadOnly) || ctx.Err() != nil {
 		discard(conn)
 	}
 

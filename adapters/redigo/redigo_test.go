@@ -53,6 +53,39 @@ func TestConnectionToAReplicaIsDiscarded(t *testing.T) {
 	}
 }
 
+// A watchedConn calls onSend for each command that it sends.
+type watchedConn struct {
+	redis.ConnWithTimeout
+	onSend func()
+}
+
+func (c watchedConn) Send(command string, args ...any) error {
+	c.onSend()
+	return c.ConnWithTimeout.Send(command, args...)
+}
+
+// redlatch cancels a call's context when another copy of the call has been answered.
+func TestConnectionOfAnAbandonedCallIsDiscarded(t *testing.T) {
+	addr := serverAddrs(t)[0]
+	callCtx, abandon := context.WithTimeout(ctx, time.Minute)
+	defer abandon()
+	pool := &redis.Pool{MaxIdle: 1, Dial: func() (redis.Conn, error) {
+		conn, err := redis.Dial("tcp", addr)
+		if err != nil {
+			return nil, err
+		}
+		return watchedConn{conn.(redis.ConnWithTimeout), abandon}, nil
+	}}
+	defer pool.Close()
+
+	if reply, err := redigo.New(pool).Eval(callCtx, "return 7", []string{"k"}, nil); reply != int64(7) {
+		t.Errorf("Eval() = %v, %v; want 7", reply, err)
+	}
+	if idle := pool.IdleCount(); idle != 0 {
+		t.Errorf("the pool has %d idle connections, want 0", idle)
+	}
+}
+
 // A tracedConn stands for a wrapper that has only the methods of redis.Conn.
 type tracedConn struct{ redis.Conn }
 

@@ -186,6 +186,50 @@ func TestQuitIsSentEvenIfTheContextHasEnded(t *testing.T) {
 	}
 }
 
+// An abandoningClient calls abandon whenever a pipeline has returned, as redlatch does if another copy was faster.
+type abandoningClient struct {
+	valkey.Client
+	abandon func()
+	quits   int
+}
+
+func (c *abandoningClient) DoMulti(ctx context.Context, cmds ...valkey.Completed) []valkey.ValkeyResult {
+	if cmds[0].Commands()[0] == "QUIT" {
+		c.quits++
+	}
+	defer c.abandon()
+	return c.Client.DoMulti(ctx, cmds...)
+}
+
+func TestBlockingConnectionOfAnAbandonedCallIsDiscarded(t *testing.T) {
+	client := &abandoningClient{Client: newClient(t, serverAddrs(t)[0], valkey.ClientOption{})}
+	s := adapter.New(client)
+	eval := func(ctx context.Context) { _, _ = s.Eval(ctx, "return 1", []string{"k"}, nil) }
+	evalAndWait := func(ctx context.Context) {
+		_, _, _ = s.PipelineAndWait(ctx, []core.Call{script("return 1")}, 0, time.Second)
+	}
+
+	// The steps run in order, because READONLY moves all later calls to the blocking pool.
+	for _, step := range []struct {
+		name      string
+		send      func(context.Context)
+		wantQuits int
+	}{
+		{"a call on the shared connection", eval, 0},
+		{"a call that waits for replicas", evalAndWait, 1},
+		{"a call that gets no reply", func(ctx context.Context) { client.abandon(); evalAndWait(ctx) }, 0},
+		{"READONLY", func(ctx context.Context) { _, _ = s.Eval(ctx, readOnly, []string{"k"}, nil) }, 1},
+		{"a call after READONLY", eval, 1},
+	} {
+		callCtx, abandon := context.WithTimeout(ctx, time.Minute)
+		client.abandon, client.quits = abandon, 0
+		step.send(callCtx)
+		if client.quits != step.wantQuits {
+			t.Errorf("%s was followed by %d QUITs, want %d", step.name, client.quits, step.wantQuits)
+		}
+	}
+}
+
 func TestOnlyAClusterClientRefusesToWait(t *testing.T) {
 	for _, mode := range modes {
 		s := adapter.New(newWatchedClient(t, mode, valkey.ClientOption{}))
