@@ -4,10 +4,12 @@ package transport_test
 
 import (
 	"context"
+	"strings"
 	"testing"
 	"time"
 
 	"github.com/redlatch/redlatch/core"
+	"github.com/redlatch/redlatch/core/internal/transport"
 	"github.com/redlatch/redlatch/internal/testkit/fake"
 	"github.com/redlatch/redlatch/internal/testkit/want"
 )
@@ -56,6 +58,22 @@ func TestRefusedMarkIsFollowedByAProbe(t *testing.T) {
 		want.Equal(t, "time taken", fake.Now(), 50*ms)
 		want.Equal(t, "keys of the probe", server.Last("redirect").Keys, server.Last("mark").Keys)
 	})
+}
+
+func TestRefusedMarkWaitsForTheProbeOnlyUntilItsDeadline(t *testing.T) {
+	fake.Run(t, func(t *testing.T) {
+		server := newReplica(fake.Hang)
+		server.On("mark", fake.ReadOnly)
+		node := newGroup(t, nil, server, fake.NewNode()).Nodes()[0]
+		want.ErrorContains(t, node.VerifyMark(fake.Timeout(t, 100*ms)), "READONLY")
+		want.Equal(t, "time taken", fake.Now(), 100*ms)
+	})
+}
+
+// Without this line, or with a flag on it, a server need not treat the probe as a write.
+func TestProbeDeclaresThatItWrites(t *testing.T) {
+	firstLine, _, _ := strings.Cut(transport.RedirectLua, "\n")
+	want.Equal(t, "first line", firstLine, "#!lua")
 }
 
 func TestEachNodeGetsOneProbeASecond(t *testing.T) {
