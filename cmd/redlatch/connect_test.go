@@ -55,16 +55,16 @@ func TestURLWithAnIgnoredPartIsRefused(t *testing.T) {
 	)
 	sh := newShell(t, 0)
 	for url, want := range map[string]string{
-		cluster + "/3":                               "only database 0",
-		cluster + "/0/3":                             "only database 0",
-		cluster + "?db=3":                            "only database 0",
-		server + "/3?db=0":                           "more than one database",
-		server + "?db=3&db=0":                        "more than one database",
-		sentinel + "/3?master_name=a&db=0":           "more than one database",
-		sentinel + "?master_name=a&master_name=b":    "more than one master_name",
-		"redis+cluster://?addr=" + deadAddr:          "no host",
-		sentinel + "?master_name=a&route_randomly=1": "locks need the primary",
-		"unix://run/redis.sock":                      "three slashes",
+		cluster + "/3":                                 "only database 0",
+		cluster + "/0/3":                               "only database 0",
+		cluster + "?db=3":                              "only database 0",
+		server + "/3?db=0":                             "more than one database",
+		server + "?db=3&db=0":                          "more than one database",
+		sentinel + "/3?master_name=a&db=0":             "more than one database",
+		sentinel + "?master_name=a&master_name=b":      "more than one master_name",
+		sentinel + "?master_name=a&route_randomly=1":   "locks need the primary",
+		sentinel + "?master_name=a&route_by_latency=1": "locks need the primary",
+		"unix://run/redis.sock":                        "three slashes",
 	} {
 		sh.withNodes(url).run(`redlatch run -n job -- true`).expect(64, "node 0: ", want)
 	}
@@ -72,6 +72,25 @@ func TestURLWithAnIgnoredPartIsRefused(t *testing.T) {
 	// These are accepted, and fail only because there is no server.
 	for _, url := range []string{cluster + "/", cluster + "/0", server + "/3?db=3", "unix:///missing.sock?db=3"} {
 		sh.withNodes(url).run(`redlatch run -n job -- true`).expect(69)
+	}
+}
+
+// Each of these would mean localhost, which is a different server on each machine.
+func TestAddressWithoutAHostIsRefused(t *testing.T) {
+	sh := newShell(t, 0)
+	for node, want := range map[string]string{
+		"":                                  "no host",
+		":6379":                             "no host",
+		"redis://":                          "no host",
+		"redis:///1":                        "no host",
+		"rediss://me:secret@:6379":          "no host",
+		"redis+sentinel://?master_name=a":   "no host",
+		"redis+cluster://?addr=" + deadAddr: "no host",
+
+		"redis+cluster://" + deadAddr + "?addr=:6379":                 "invalid URL",
+		"redis+sentinel://" + deadAddr + "?master_name=a&addr=:26379": "invalid URL",
+	} {
+		sh.run(`redlatch run -n --node "$1" job -- true`, node).expect(64, "node 0: ", want)
 	}
 }
 
@@ -175,23 +194,40 @@ func (sh *shell) exercise() {
 	}
 }
 
-func TestSentinel(t *testing.T) {
-	sh := newShell(t, 0)
+// startSentinel starts Sentinels that wait a minute before a failover. They would otherwise replace a primary that has
+// stalled for one second, and that can lose locks.
+func startSentinel(t *testing.T) *redistest.Sentinel {
 	sentinel := redistest.StartSentinel(t, nil)
-
-	// The Sentinels would replace a primary that has stalled for one second, and that can lose locks.
 	for _, addr := range sentinel.Addrs() {
-		set := []any{"SENTINEL", "SET", sentinel.Name(), "down-after-milliseconds", waitLimit.Milliseconds()}
+		set := []any{"SENTINEL", "SET", sentinel.Name(), "down-after-milliseconds", 60000}
 		check(t, newClient(t, addr).Do(t.Context(), set...).Err())
 	}
+	return sentinel
+}
 
-	misspelled := fmt.Sprintf("redis+sentinel://%s?master_name=unknown", sentinel.Addrs()[0])
+func sentinelURL(name string, addrs ...string) string {
+	url := fmt.Sprintf("redis+sentinel://%s?master_name=%s", addrs[0], name)
+	for _, addr := range addrs[1:] {
+		url += "&addr=" + addr
+	}
+	return url
+}
+
+func TestSentinel(t *testing.T) {
+	sh := newShell(t, 0)
+	sentinel := startSentinel(t)
+
+	misspelled := sentinelURL("unknown", sentinel.Addrs()[0])
 	sh.withNodes(misspelled).run(`redlatch doctor --timeout 30s`).expect(2, "check master_name")
 
-	sh = sh.withNodes(fmt.Sprintf("redis+sentinel://%s?master_name=%s", sentinel.Addrs()[0], sentinel.Name()))
+	sh.withNodes(sentinel.Addrs()[0]).run(`redlatch doctor`).expect(2, "redis+sentinel://").without("password")
+
+	sh = sh.withNodes(sentinelURL(sentinel.Name(), sentinel.Addrs()[0]))
 	sh.exercise()
 
-	sh.run(`redlatch doctor`).expect(1, "a failover may promote a replica", "--min-replicas 2").without("not connected")
+	sh.run(`redlatch doctor`).
+		expect(1, "a failover may promote a replica", "--min-replicas 2", "any replica is down", "running.md#failovers").
+		without("not connected")
 	sh.run(`redlatch run --min-replicas 2 job -- true`).expect(0)
 	sh.run(`redlatch run --min-replicas 3 --timeout 4s -n job -- true`).expect(69, "NOREPLICAS")
 
@@ -201,9 +237,38 @@ func TestSentinel(t *testing.T) {
 	// Neither a Sentinel that has forgotten the replica nor a dead one hides it, wherever they are listed.
 	forgetful := sentinel.Addrs()[1]
 	check(t, newClient(t, forgetful).Do(t.Context(), "SENTINEL", "RESET", sentinel.Name()).Err())
-	url := fmt.Sprintf("redis+sentinel://%s?master_name=%s&addr=%s&addr=%[1]s&addr=%[4]s",
-		forgetful, sentinel.Name(), sentinel.Addrs()[0], deadAddr)
+	url := sentinelURL(sentinel.Name(), forgetful, sentinel.Addrs()[0], forgetful, deadAddr)
 	sh.withNodes(url).run(`redlatch doctor`).expect(1, "not connected")
+}
+
+func TestDoctorChecksTheTimeoutOfEachSentinel(t *testing.T) {
+	sh := newShell(t, 0)
+	sentinel := startSentinel(t)
+	sh = sh.withNodes(sentinelURL(sentinel.Name(), sentinel.Addrs()...))
+
+	sh.run(`redlatch doctor`).expect(1, "down-after-milliseconds is 60000", "to 2m20s")
+	sh.run(`redlatch doctor --expiry 140s`).expect(1).without("down-after-milliseconds")
+
+	middle := newClient(t, sentinel.Addrs()[1])
+	check(t, middle.Do(t.Context(), "SENTINEL", "SET", sentinel.Name(), "down-after-milliseconds", 61000).Err())
+	sh.run(`redlatch doctor --expiry 140s`).expect(1, "down-after-milliseconds is 61000")
+
+	if middle.Do(t.Context(), "ACL", "SETUSER", "default", "-sentinel|replicas").Err() == nil { // from Redis 7
+		sh.withNodes(sentinelURL(sentinel.Name(), sentinel.Addrs()[1])).run(`redlatch doctor`).
+			expect(3, "unknown: cannot read down-after-milliseconds")
+	}
+}
+
+func TestOnlySentinelsHaveLessThanTheTimeout(t *testing.T) {
+	sh := newShell(t, 0)
+	sentinel := startSentinel(t)
+	const list = `redlatch ls --timeout 12s`
+
+	// The client waits for every Sentinel in the URL before it connects to the primary.
+	sh.withNodes(sentinelURL(sentinel.Name(), hungAddr(t), sentinel.Addrs()[0])).run(list).expect(0)
+
+	check(t, newClient(t, sentinel.Servers()[0].Addr()).ClientPause(t.Context(), 6*time.Second).Err())
+	sh.withNodes(sentinelURL(sentinel.Name(), sentinel.Addrs()[0])).run(list).expect(0)
 }
 
 func TestCluster(t *testing.T) {
@@ -235,6 +300,7 @@ func TestTLS(t *testing.T) {
 	sh.run(try, url+"?cacert=cert.pem&cert=cert.pem&key=key.pem").expect(0)
 	sh.run(try, url, "--cacert cert.pem --timeout 3s").expect(69)
 	sh.run(try, url, "--cert cert.pem --key key.pem").expect(69, "certificate")
+	sh.run(try, strings.Replace(url, "rediss", "rediss+sentinel", 1)+"?master_name=a").expect(69, "certificate")
 	sh.run(try, url, "--cert cert.pem").expect(64, "needs both cert and key")
 	sh.run(try, url, "--cacert key.pem").expect(64, "no PEM certificate")
 	sh.run(try, deadAddr, "--cacert cert.pem").expect(64, "does not start with rediss")
@@ -312,6 +378,7 @@ func TestInvalidUsageIsExplained(t *testing.T) {
 		`show x --restart-guard 1s`:            "--restart-guard is 1s; it must be at least 7s",
 		`show x -N redis+sentinel://localhost`: "needs the parameter master_name",
 		`show x -N redis+magic://localhost`:    "expected +sentinel or +cluster",
+		`doctor --expiry 0`:                    "--expiry must not be 0",
 		`ls a b`:                               "quote it",
 		`watch x --interval 1ms`:               "at least 10ms",
 		`run x true`:                           "then --, then a command",

@@ -59,10 +59,12 @@ func TestDoctorChecksConfiguration(t *testing.T) {
 
 	sh.run(`redlatch doctor`).expect(0, "primary", "appendfsync always").without("fix:")
 	sh.run(`redlatch doctor --restart-guard 1h`).expect(2, "the restart guard keeps it from granting locks")
-	sh.run(`redlatch doctor --min-replicas 1 --timeout 4s`).expect(2, "connected_slaves is 0")
+	sh.run(`redlatch doctor --min-replicas 1 --timeout 4s`).expect(2, "replicas in sync is 0")
 
 	set("appendfsync", "everysec")
-	sh.run(`redlatch doctor`).expect(1, "warning: a power failure")
+	sh.run(`redlatch doctor`).expect(1, "warning: a power failure, or a crash while its disk is busy")
+	set("appendfsync", "no")
+	sh.run(`redlatch doctor`).expect(1, "warning: a power failure").without("crash")
 
 	set("maxmemory-policy", "allkeys-lru")
 	set("maxmemory", "100mb")
@@ -76,6 +78,23 @@ func TestDoctorChecksConfiguration(t *testing.T) {
 	host, port, _ := net.SplitHostPort(deadAddr)
 	check(t, server.Do(t.Context(), "REPLICAOF", host, port).Err())
 	sh.run(`redlatch doctor`).expect(2, "this is a replica")
+}
+
+func TestDoctorDoesNotCountAReplicaThatWaitsForItsCopy(t *testing.T) {
+	sh := newShell(t, 0)
+	primary, replica := startServer(t, durable...), startServer(t)
+	sh = sh.withNodes(primary.Options().Addr)
+
+	check(t, primary.ConfigSet(t.Context(), "repl-diskless-sync-delay", "3600").Err())
+	host, port, _ := net.SplitHostPort(primary.Options().Addr)
+	check(t, replica.Do(t.Context(), "REPLICAOF", host, port).Err())
+	sh.eventually(`redlatch doctor`, "a replica does not have its copy").expect(1)
+	sh.run(`redlatch doctor --min-replicas 1 --timeout 4s`).expect(2, "replicas in sync is 0")
+
+	check(t, primary.ConfigSet(t.Context(), "repl-diskless-sync-delay", "0").Err())
+	if !poll(func() bool { return sh.run(`redlatch doctor --min-replicas 1 --timeout 4s`).code == 0 }) {
+		t.Error("doctor still finds a problem after the copy")
+	}
 }
 
 func TestDoctorChecksPermissions(t *testing.T) {

@@ -15,11 +15,11 @@ import (
 const doctorHelp = `Check that the nodes are set up for locks, and whether each type of lock works
 right now.
 
-Give it the same --prefix, --restart-guard and --min-replicas as your programs.
-It examines every node and every shard of a cluster, and acquires a mutex and a
-semaphore of its own. Semaphores belong on the first node, so it also scans the
-other nodes for them. Finding one there means that a client lists the nodes in a
-different order.
+Give it the same --prefix, --expiry, --restart-guard and --min-replicas as your
+programs. It examines every node and every shard of a cluster, and acquires a
+mutex and a semaphore of its own. Semaphores belong on the first node, so it
+also scans the other nodes for them. Finding one there means that a client lists
+the nodes in a different order.
 
 Exit codes:
 
@@ -36,15 +36,20 @@ const (
 )
 
 func (a *app) doctorCommand() *cobra.Command {
-	return &cobra.Command{
+	cmd := &cobra.Command{
 		Use:   "doctor",
 		Short: "Check that the nodes are set up for locks",
 		Long:  doctorHelp,
 		Args:  cobra.NoArgs,
+
+		PreRunE: func(cmd *cobra.Command, _ []string) error { return a.checkExpiry(cmd.Flags()) },
 		RunE: a.withSession(func(ctx context.Context, s *session, _ []string) error {
 			return s.doctor(ctx)
 		}),
 	}
+	cmd.Flags().Var(newDuration(&a.options.Expiry, 0), "expiry",
+		"the shortest Expiry of your programs (default 30s, or --restart-guard if that is less)")
+	return cmd
 }
 
 func (s *session) doctor(ctx context.Context) error {

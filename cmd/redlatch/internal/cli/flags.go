@@ -69,6 +69,14 @@ func applyEnvironment(flags *pflag.FlagSet) (err error) {
 	return err
 }
 
+// checkExpiry rejects --expiry 0, which the library would take for its default.
+func (a *app) checkExpiry(flags *pflag.FlagSet) error {
+	if flags.Changed("expiry") && a.options.Expiry == 0 {
+		return errors.New("--expiry must not be 0")
+	}
+	return nil
+}
+
 // oneLockName checks the arguments of a command that takes the name of a lock.
 func oneLockName(cmd *cobra.Command, args []string) error {
 	if len(args) != 1 {

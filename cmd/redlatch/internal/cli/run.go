@@ -121,11 +121,11 @@ func (a *app) runCommand() *cobra.Command {
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		j.name, j.command = args[0], args[1:]
 		j.nonblock = j.nonblock || (flags.Changed("wait") && j.wait == 0)
-		switch {
-		case flags.Changed("concurrency") && j.permits < 1:
+		if flags.Changed("concurrency") && j.permits < 1 {
 			return fmt.Errorf("--concurrency is %d; it must be at least 1", j.permits)
-		case flags.Changed("expiry") && a.options.Expiry == 0:
-			return errors.New("--expiry must not be 0")
+		}
+		if err := a.checkExpiry(flags); err != nil {
+			return err
 		}
 		return a.run(cmd.Context(), j)
 	}

@@ -3,6 +3,7 @@ package doctor
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io/fs"
 	"maps"
 	"net"
@@ -12,6 +13,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/redis/go-redis/v9"
@@ -36,6 +38,7 @@ const (
 // The command's own tests cover the findings that are easy to provoke on a real server.
 func TestDiagnose(t *testing.T) {
 	guarded := redlatch.Options{RestartGuard: time.Minute}
+	oneReplica := redlatch.Options{MinReplicas: 1}
 	infoDenied := []failedCommand{{"INFO", "NOPERM"}}
 
 	for _, tt := range []struct {
@@ -76,6 +79,20 @@ func TestDiagnose(t *testing.T) {
 			level: Error, problem: "this is a replica"},
 		{name: "list of replicas denied", facts: facts{knownReplicasErr: errors.New("NOPERM")},
 			level: Unknown, problem: "replicas: NOPERM"},
+		{name: "replica in sync", info: "connected_slaves:1\nslave0:ip=::1,state=online,offset=10,lag=0", opts: oneReplica},
+		{name: "replica without a state or an offset", info: "connected_slaves:1\nslave0:name=b", opts: oneReplica},
+
+		{name: "advised timeout", facts: facts{failoverSetting: sentinelTimeout, failoverTimeout: 5 * time.Second},
+			opts: redlatch.Options{Expiry: 30 * time.Second}},
+		{name: "timeout too long", facts: facts{failoverSetting: sentinelTimeout, failoverTimeout: 5001 * time.Millisecond},
+			opts: redlatch.Options{Expiry: 30 * time.Second}, level: Warning, problem: "down-after-milliseconds is 5001"},
+		{name: "advised expiry", facts: facts{failoverSetting: clusterTimeout, failoverTimeout: 15 * time.Second},
+			opts: redlatch.Options{Expiry: 50 * time.Second}},
+		{name: "expiry too short", facts: facts{failoverSetting: clusterTimeout, failoverTimeout: 15 * time.Second},
+			opts: redlatch.Options{Expiry: 49 * time.Second}, level: Warning, problem: "cluster-node-timeout is 15000"},
+		{name: "timeout denied", facts: facts{failoverSetting: clusterTimeout},
+			level: Unknown, problem: "cannot read cluster-node-timeout"},
+
 		{name: "several primaries", info: "crdt_guid:8", level: Unsafe, problem: "Active-Active"},
 
 		{name: "CLUSTER INFO denied", info: "cluster_enabled:1", level: Unknown, problem: "CLUSTER INFO"},
@@ -103,6 +120,55 @@ func TestDiagnose(t *testing.T) {
 				t.Errorf("got %+v, want %q with %q", got, tt.level, tt.problem)
 			}
 		})
+	}
+}
+
+func TestReplicaWithoutItsCopyDoesNotCount(t *testing.T) {
+	for _, replica := range []string{"state=wait_bgsave,offset=0", "state=send_bulk,offset=7", "state=online,offset=0"} {
+		info := healthy + "connected_slaves:2\nslave0:state=online,offset=7,lag=0\nslave1:" + replica + ",lag=0"
+		for required := range 3 {
+			r := diagnose(facts{info: parseFields(info), appendFsync: "always"}, redlatch.Options{MinReplicas: required})
+			if !strings.Contains(fmt.Sprint(r.Findings), "does not have its copy") || r.Has(Error) != (required == 2) {
+				t.Errorf("with %s and MinReplicas %d, got %+v", replica, required, r.Findings)
+			}
+		}
+	}
+}
+
+// A newPrimaryClient poses as a primary whose replica acknowledges its first write a second from now.
+type newPrimaryClient struct {
+	*redis.Client
+	startedAt time.Time
+}
+
+func (c newPrimaryClient) Info(context.Context, ...string) *redis.StringCmd {
+	offset := 0
+	if time.Since(c.startedAt) > time.Second {
+		offset = 7
+	}
+	return redis.NewStringResult(fmt.Sprint("connected_slaves:1\nslave0:state=online,offset=", offset), nil)
+}
+
+func TestReplicaOfANewPrimaryGetsTimeToAcknowledge(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := &prober{client: newPrimaryClient{startedAt: time.Now()}}
+		if info := p.readInfo(t.Context()); info["slave0"] == "" || info.copyingReplicas() != 0 {
+			t.Errorf("got %v, want a replica that has its copy", info)
+		}
+	})
+}
+
+func TestRepliesThatRevealACluster(t *testing.T) {
+	for reply, want := range map[string]bool{
+		"MOVED 1 10.0.0.1:6379":                                   true,
+		"CLUSTERDOWN Hash slot not served":                        true,
+		"ASK 1 10.0.0.1:6379":                                     true,
+		"TRYAGAIN Multiple keys request during rehashing of slot": true,
+		"LOADING Redis is loading the dataset in memory":          false,
+	} {
+		if got := isFromCluster(errors.New(reply)); got != want {
+			t.Errorf("isFromCluster(%q) = %t", reply, got)
+		}
 	}
 }
 
@@ -200,6 +266,10 @@ e 10.0.0.5:6379@16379 slave a 0 0 1 connected
 `, nil)
 }
 
+func (shardClient) ConfigGet(_ context.Context, name string) *redis.MapStringStringCmd {
+	return redis.NewMapStringStringResult(map[string]string{name: "15000"}, nil)
+}
+
 func TestOnlyAShardsOwnReplicasCount(t *testing.T) {
 	servers := redistest.Start(t, 1, nil)
 	redistest.NeedReal(t, servers)
@@ -211,15 +281,22 @@ func TestOnlyAShardsOwnReplicasCount(t *testing.T) {
 		"2": nil, // without replicas, CLUSTER NODES is not sent, so the user needs no right to it
 	} {
 		p := &prober{client: shardClient{client, knownNodes}, key: t.Name()}
-		if f := p.probe(t.Context()); f.scriptErr != nil || !slices.Equal(f.knownReplicas, want) {
+		f := p.probe(t.Context())
+		if f.scriptErr != nil || !slices.Equal(f.knownReplicas, want) {
 			t.Errorf("with %s nodes, got %q and the error %v, want %q", knownNodes, f.knownReplicas, f.scriptErr, want)
+		}
+
+		// Without replicas there is no failover, so its timeout does not matter.
+		warns := strings.Contains(fmt.Sprint(diagnose(f, p.opts).Findings), "cluster-node-timeout is 15000")
+		if warns != (want != nil) {
+			t.Errorf("with %s nodes, got a warning about the timeout: %t", knownNodes, warns)
 		}
 	}
 }
 
 func TestFailingSentinelsAreNotMistakenForNoReplicas(t *testing.T) {
 	p := &prober{sentinel: &redis.FailoverOptions{SentinelAddrs: []string{"127.0.0.1:1"}, DialerRetries: 1}}
-	if _, err := p.findSentinelReplicas(t.Context()); err == nil {
+	if _, _, err := p.querySentinels(t.Context()); err == nil {
 		t.Error("got no error, although no Sentinel has replied")
 	}
 }
