@@ -11,7 +11,7 @@ import (
 //
 // The context passed to fn is a child of ctx that also ends with the lease, before anyone else can acquire the lock,
 // and [context.Cause] then says why. It carries the lease only to detect deadlocks; see [WithoutLeases]. If fn needs
-// the [Lease], say for its fencing token, call Lock and then the lease's Run method instead.
+// the [Lease], say for its fencing token, use [DoWithLease].
 //
 // The result tells the caller what happened to the work:
 //
@@ -25,9 +25,16 @@ import (
 // If ctx has ended, as it does on SIGTERM, Do still waits for the release for as long as healthy nodes need. Closing
 // the provider waits for slower ones.
 func Do(ctx context.Context, l Locker, fn func(ctx context.Context) error) error {
+	return DoWithLease(ctx, l, func(ctx context.Context, _ *Lease) error { return fn(ctx) })
+}
+
+// DoWithLease is like [Do], and has the same results, but also passes fn the lease, for example for its fencing token
+// or its slot. fn must not release the lease or call its Run method: the rest of fn would be unprotected, and no error
+// would say so.
+func DoWithLease(ctx context.Context, l Locker, fn func(ctx context.Context, lease *Lease) error) error {
 	lease, err := wrap(l).Lock(ctx)
 	if err != nil {
 		return failure.WithMessage(errors.Join(err, ErrNotRun), err.Error())
 	}
-	return lease.Run(ctx, fn)
+	return lease.Run(ctx, func(ctx context.Context) error { return fn(ctx, lease) })
 }

@@ -35,8 +35,8 @@ var (
 	// ErrReleased is the cause of a lease's context after the lease has been released.
 	ErrReleased = errors.New("lease released")
 
-	// ErrNotRun accompanies the error of redlatch.Do or [Lease.Run] if, and only if, the function
-	// was never called.
+	// ErrNotRun accompanies the error of redlatch.Do, redlatch.DoWithLease or [Lease.Run] if, and only if, the
+	// function was never called.
 	ErrNotRun = errors.New("function was not run")
 
 	// ErrDeadlock means that Lock would wait for a lease that its own context carries. See

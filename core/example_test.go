@@ -7,6 +7,7 @@ import (
 	"log"
 	"time"
 
+	"github.com/redlatch/redlatch"
 	"github.com/redlatch/redlatch/core"
 )
 
@@ -33,13 +34,8 @@ func ExampleLease() {
 //
 //	CREATE TABLE fences (name text PRIMARY KEY, token bigint NOT NULL)
 func ExampleLease_Token() {
-	ctx := context.Background()
-	lease, err := locks.Mutex("report").Lock(ctx)
-	if err != nil {
-		log.Fatal(err)
-	}
-
-	err = lease.Run(ctx, func(ctx context.Context) error {
+	ctx, report := context.Background(), locks.Mutex("report")
+	err := redlatch.DoWithLease(ctx, report, func(ctx context.Context, lease *core.Lease) error {
 		if lease.Token() <= 0 { // a mutex always has a token, but a read lock or LockAll does not
 			return errors.New("the lease has no fencing token")
 		}
@@ -78,14 +74,8 @@ func ExampleLease_Token() {
 
 // A lock with a fixed TTL is extended only on request, so a holder that stops making progress loses it.
 func ExampleLease_Extend() {
-	ctx := context.Background()
-	lease, err := locks.Mutex("reports").With(core.LockOptions{TTL: time.Minute}).Lock(ctx)
-	if err != nil {
-		log.Print(err)
-		return
-	}
-
-	err = lease.Run(ctx, func(ctx context.Context) error {
+	ctx, reports := context.Background(), locks.Mutex("reports").With(core.LockOptions{TTL: time.Minute})
+	err := redlatch.DoWithLease(ctx, reports, func(ctx context.Context, lease *core.Lease) error {
 		for range 12 {
 			if err := writeReport(ctx); err != nil {
 				return err
@@ -124,14 +114,8 @@ func ExampleLease_HoldAtLeast() {
 
 // A long-running holder stops between two reports when an operator asks for the lock.
 func ExampleLease_ReleaseRequested() {
-	ctx := context.Background()
-	lease, err := locks.Mutex("reporter").Lock(ctx)
-	if err != nil {
-		log.Print(err)
-		return
-	}
-
-	err = lease.Run(ctx, func(ctx context.Context) error {
+	ctx, reporter := context.Background(), locks.Mutex("reporter")
+	err := redlatch.DoWithLease(ctx, reporter, func(ctx context.Context, lease *core.Lease) error {
 		for {
 			select {
 			case <-lease.ReleaseRequested():

@@ -70,11 +70,8 @@ func ExampleNode_Restart() {
 	}
 	defer locks.Close()
 
-	lease, err := locks.Mutex("report").Lock(context.Background())
-	if err != nil {
-		log.Fatal(err)
-	}
-	err = lease.Run(context.Background(), func(ctx context.Context) error {
+	ctx, report := context.Background(), locks.Mutex("report")
+	err = redlatch.DoWithLease(ctx, report, func(ctx context.Context, lease *redlatch.Lease) error {
 		node.Restart()
 
 		// Otherwise the holder would find out up to two seconds later.

@@ -3,18 +3,14 @@ package semaphore_test
 import (
 	"context"
 	"log"
+
+	"github.com/redlatch/redlatch"
 )
 
 // Three printers are shared by any number of processes. The slot says which one is free.
 func ExampleSemaphore() {
-	ctx := context.Background()
-	permit, err := locks.Semaphore("printers", 3).Acquire(ctx)
-	if err != nil {
-		log.Print(err)
-		return
-	}
-
-	err = permit.Run(ctx, func(ctx context.Context) error {
+	ctx, printers := context.Background(), locks.Semaphore("printers", 3)
+	err := redlatch.DoWithLease(ctx, printers.Locker(), func(ctx context.Context, permit *redlatch.Lease) error {
 		return printOn(ctx, permit.Slot()) // 0, 1 or 2
 	})
 	if err != nil {

@@ -23,12 +23,9 @@ func Deposit(ctx context.Context, locks *redlatch.Provider, db *pgxpool.Pool, id
 		return fmt.Errorf("cannot deposit %d; the amount must be positive", amount)
 	}
 
-	lease, err := redlatch.Within(locks.Mutex(fmt.Sprintf("account/%d", id)), 5*time.Second).Lock(ctx)
-	if err != nil {
-		return fmt.Errorf("deposit to %d: %w: %w", id, redlatch.ErrNotRun, err) // this call is safe to retry
-	}
-	return lease.Run(ctx, func(ctx context.Context) error {
-		return pgx.BeginFunc(ctx, db, func(tx pgx.Tx) error { // commits before Run releases the lock
+	account := redlatch.Within(locks.Mutex(fmt.Sprintf("account/%d", id)), 5*time.Second)
+	return redlatch.DoWithLease(ctx, account, func(ctx context.Context, lease *redlatch.Lease) error {
+		return pgx.BeginFunc(ctx, db, func(tx pgx.Tx) error { // commits before the lock is released
 			if err := FencePostgres(ctx, tx, lease.Name(), lease.Token()); err != nil { // before any read
 				return err
 			}

@@ -31,7 +31,12 @@ type store struct {
 // The former holder tries to write between its successor's read and write. The store must either reject that write, or
 // make the successor's read wait for it.
 func TestNoAcceptedUpdateIsLost(t *testing.T) {
-	stores := map[string]func(*testing.T) store{"PostgreSQL": postgresStore, "MariaDB": mariaDBStore, "Redis": redisStore}
+	stores := map[string]func(*testing.T) store{
+		"PostgreSQL": func(t *testing.T) store { return postgresStore(t, fences.Deposit) },
+		"README":     func(t *testing.T) store { return postgresStore(t, depositAsInReadme) },
+		"MariaDB":    mariaDBStore,
+		"Redis":      redisStore,
+	}
 	for name, newStore := range stores {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -132,7 +137,31 @@ func (h *holder) awaitPause(n int32) {
 
 func (h *holder) wait() error { return <-h.result }
 
-func postgresStore(t *testing.T) store {
+type depositFunc func(ctx context.Context, locks *redlatch.Provider, db *pgxpool.Pool, id, amount int64) error
+
+// depositAsInReadme ends with the README's example.
+func depositAsInReadme(ctx context.Context, locks *redlatch.Provider, db *pgxpool.Pool, id, amount int64) error {
+	update := func(ctx context.Context, tx pgx.Tx) error {
+		var balance int64
+		if err := tx.QueryRow(ctx, "SELECT balance FROM accounts WHERE id = $1", id).Scan(&balance); err != nil {
+			return err
+		}
+		_, err := tx.Exec(ctx, "UPDATE accounts SET balance = $2 WHERE id = $1", id, balance+amount)
+		return err
+	}
+
+	account := redlatch.Within(locks.Mutex("account/7"), 5*time.Second)
+	return redlatch.DoWithLease(ctx, account, func(ctx context.Context, lease *redlatch.Lease) error {
+		return pgx.BeginFunc(ctx, db, func(tx pgx.Tx) error { // commits before the lock is released
+			if err := fences.FencePostgres(ctx, tx, lease.Name(), lease.Token()); err != nil { // before any read
+				return err
+			}
+			return update(ctx, tx) // reads and writes through tx
+		})
+	})
+}
+
+func postgresStore(t *testing.T, deposit depositFunc) store {
 	ctx, db := t.Context(), startPostgres(t)
 	createAccounts(t, db)
 
@@ -145,7 +174,7 @@ func postgresStore(t *testing.T) store {
 				return err
 			}
 			defer traced.Close()
-			return fences.Deposit(ctx, locks, traced, ada, amount)
+			return deposit(ctx, locks, traced, ada, amount)
 		},
 		balance: func() (balance int64, err error) {
 			err = db.QueryRow(ctx, "SELECT balance FROM accounts WHERE id = $1", ada).Scan(&balance)
@@ -259,9 +288,7 @@ func redisStore(t *testing.T) store {
 
 // withToken calls update under the account's lock.
 func withToken(ctx context.Context, locks *redlatch.Provider, update func(context.Context, int64) error) error {
-	lease, err := locks.Mutex("account").Lock(ctx)
-	if err != nil {
-		return err
-	}
-	return lease.Run(ctx, func(ctx context.Context) error { return update(ctx, lease.Token()) })
+	return redlatch.DoWithLease(ctx, locks.Mutex("account"), func(ctx context.Context, lease *redlatch.Lease) error {
+		return update(ctx, lease.Token())
+	})
 }

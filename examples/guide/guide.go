@@ -55,11 +55,8 @@ func compactIfIdle(ctx context.Context, locks *redlatch.Provider, compact Work) 
 }
 
 func rebuildIndex(ctx context.Context, index *redlatch.Mutex, rebuild Work) error {
-	lease, err := index.With(redlatch.LockOptions{TTL: 2 * time.Second}).Lock(ctx)
-	if err != nil {
-		return err
-	}
-	return lease.Run(ctx, func(ctx context.Context) error {
+	fixed := index.With(redlatch.LockOptions{TTL: 2 * time.Second})
+	return redlatch.DoWithLease(ctx, fixed, func(ctx context.Context, lease *redlatch.Lease) error {
 		if err := lease.Extend(ctx, 10*time.Second); err != nil {
 			return err
 		}
@@ -68,22 +65,15 @@ func rebuildIndex(ctx context.Context, index *redlatch.Mutex, rebuild Work) erro
 }
 
 func printJob(ctx context.Context, locks *redlatch.Provider, printOn func(context.Context, int) error) error {
-	permit, err := locks.Semaphore("printers", 3).Acquire(ctx)
-	if err != nil {
-		return err
-	}
-	return permit.Run(ctx, func(ctx context.Context) error {
+	printers := locks.Semaphore("printers", 3)
+	return redlatch.DoWithLease(ctx, printers.Locker(), func(ctx context.Context, permit *redlatch.Lease) error {
 		return printOn(ctx, permit.Slot()) // 0, 1 or 2, and different for each holder
 	})
 }
 
 func renderReport(ctx context.Context, locks *redlatch.Provider, render func(context.Context, int64) error) error {
-	lease, err := locks.Mutex("report").Lock(ctx)
-	if err != nil {
-		return err
-	}
 	renderer := redlatch.Within(locks.Semaphore("renderers", 3).Locker(), time.Minute)
-	return lease.Run(ctx, func(ctx context.Context) error {
+	return redlatch.DoWithLease(ctx, locks.Mutex("report"), func(ctx context.Context, lease *redlatch.Lease) error {
 		return redlatch.Do(ctx, renderer, func(ctx context.Context) error {
 			return render(ctx, lease.Token()) // ctx ends if either lock is lost
 		})

@@ -21,11 +21,20 @@ const modulePath = "github.com/redlatch/redlatch"
 // TestReadmeCodeRuns builds each block of Go code in a module of its own, as a new user would, and runs it against
 // servers that take the place of localhost:6379 to 6381. It must exit with status 0.
 //
-// A block is either a whole program, or statements that become the body of the function in fragmentProgram.
+// A block is either a whole program, or statements that become the body of the function in fragmentProgram. The one
+// that needs PostgreSQL is run by the tests of package fences instead.
 func TestReadmeCodeRuns(t *testing.T) {
 	for i, source := range goBlocks(t, "README.md") {
 		t.Run(fmt.Sprint(i+1), func(t *testing.T) {
 			t.Parallel()
+			if strings.Contains(source, "FencePostgres") {
+				unqualify := strings.NewReplacer("\t", "", "fences.", "").Replace
+				if !strings.Contains(unqualify(readPackage(t, "examples/fences")), unqualify(source)) {
+					t.Errorf("README.md shows code that is not in examples/fences:\n%s", source)
+				}
+				return
+			}
+
 			if !strings.HasPrefix(source, "package main\n") {
 				source = fmt.Sprintf(fragmentProgram, source)
 			}

@@ -27,11 +27,7 @@ type turn struct {
 func (tl *timeline) record(ctx context.Context, p *process, lock redlatch.Locker,
 	work func(*redlatch.Lease) byte) error {
 	requested := time.Now()
-	lease, err := lock.Lock(ctx)
-	if err != nil {
-		return err
-	}
-	return lease.Run(ctx, func(context.Context) error {
+	return redlatch.DoWithLease(ctx, lock, func(_ context.Context, lease *redlatch.Lease) error {
 		acquired := time.Now()
 		symbol := work(lease)
 

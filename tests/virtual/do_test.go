@@ -237,7 +237,26 @@ func isLost(lease *redlatch.Lease) bool {
 	return errors.Is(context.Cause(lease.Context()), redlatch.ErrLost)
 }
 
+// A doFunc has the signature of Do.
+type doFunc func(ctx context.Context, l redlatch.Locker, fn func(context.Context) error) error
+
 func TestDoOutcomes(t *testing.T) {
+	t.Run("Do", func(t *testing.T) { testOutcomes(t, redlatch.Do) })
+	t.Run("DoWithLease", func(t *testing.T) {
+		testOutcomes(t, func(ctx context.Context, l redlatch.Locker, fn func(context.Context) error) error {
+			var acquired *redlatch.Lease
+			l = afterLock{l, func(lease *redlatch.Lease) { acquired = lease }}
+			return redlatch.DoWithLease(ctx, l, func(ctx context.Context, lease *redlatch.Lease) error {
+				if lease != acquired {
+					t.Error("fn did not get the lease that Lock returned")
+				}
+				return fn(ctx)
+			})
+		})
+	})
+}
+
+func testOutcomes(t *testing.T, do doFunc) {
 	for _, tt := range doOutcomes {
 		t.Run(tt.name, func(t *testing.T) {
 			runOn1And3(t, func(w *world) {
@@ -253,7 +272,7 @@ func TestDoOutcomes(t *testing.T) {
 				lock := afterLock{c.lock, func(l *redlatch.Lease) { lease = l }}
 
 				outcome := notRun
-				err := redlatch.Do(c.ctx, lock, func(ctx context.Context) error {
+				err := do(c.ctx, lock, func(ctx context.Context) error {
 					time.Sleep(fewRoundTrips)
 					outcome = unprotected
 					err := tt.fn(c, ctx)
@@ -289,7 +308,7 @@ func TestDoOutcomes(t *testing.T) {
 			recovered := make(chan any)
 			go func() {
 				defer func() { recovered <- recover() }()
-				_ = redlatch.Do(w.ctx, w.newProcess().mutex(), func(context.Context) error { exit(); return nil })
+				_ = do(w.ctx, w.newProcess().mutex(), func(context.Context) error { exit(); return nil })
 				w.Error("Do has returned")
 			}()
 			wantEqual(w, "the panic has reached the caller", <-recovered == errWork, name == "fn panics")
