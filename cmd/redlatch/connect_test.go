@@ -254,12 +254,13 @@ func TestDoctorChecksTheTimeoutOfEachSentinel(t *testing.T) {
 	sh.run(`redlatch doctor --expiry 140s`).expect(1, "down-after-milliseconds is 61000")
 
 	if middle.Do(t.Context(), "ACL", "SETUSER", "default", "-sentinel|replicas").Err() == nil { // from Redis 7
-		sh.withNodes(sentinelURL(sentinel.Name(), sentinel.Addrs()[1])).run(`redlatch doctor`).
-			expect(3, "unknown: cannot read down-after-milliseconds")
+		const unknown = "unknown: cannot read down-after-milliseconds"
+		sh.run(`redlatch doctor --expiry 140s`).expect(3, unknown, "+sentinel|replicas")
+		sh.withNodes(sentinelURL(sentinel.Name(), sentinel.Addrs()[1])).run(`redlatch doctor`).expect(3, unknown)
 	}
 }
 
-func TestOnlySentinelsHaveLessThanTheTimeout(t *testing.T) {
+func TestHungSentinelIsSkippedButSlowPrimaryIsAwaited(t *testing.T) {
 	sh := newShell(t, 0)
 	sentinel := startSentinel(t)
 	const list = `redlatch ls --timeout 12s`

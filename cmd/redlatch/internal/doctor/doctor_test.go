@@ -128,7 +128,9 @@ func TestReplicaWithoutItsCopyDoesNotCount(t *testing.T) {
 		info := healthy + "connected_slaves:2\nslave0:state=online,offset=7,lag=0\nslave1:" + replica + ",lag=0"
 		for required := range 3 {
 			r := diagnose(facts{info: parseFields(info), appendFsync: "always"}, redlatch.Options{MinReplicas: required})
-			if !strings.Contains(fmt.Sprint(r.Findings), "does not have its copy") || r.Has(Error) != (required == 2) {
+			findings, tooFew := fmt.Sprint(r.Findings), required == 2
+			mayPromote := strings.Contains(findings, "a failover may promote")
+			if !strings.Contains(findings, "does not have its copy") || r.Has(Error) != tooFew || mayPromote == tooFew {
 				t.Errorf("with %s and MinReplicas %d, got %+v", replica, required, r.Findings)
 			}
 		}
@@ -154,6 +156,11 @@ func TestReplicaOfANewPrimaryGetsTimeToAcknowledge(t *testing.T) {
 		p := &prober{client: newPrimaryClient{startedAt: time.Now()}}
 		if info := p.readInfo(t.Context()); info["slave0"] == "" || info.copyingReplicas() != 0 {
 			t.Errorf("got %v, want a replica that has its copy", info)
+		}
+
+		start := time.Now()
+		if p.readInfo(t.Context()); time.Since(start) > 0 {
+			t.Error("readInfo has waited, although the replica had acknowledged")
 		}
 	})
 }
