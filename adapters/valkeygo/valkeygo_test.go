@@ -215,8 +215,8 @@ func TestBlockingConnectionOfAnAbandonedCallIsDiscarded(t *testing.T) {
 		send      func(context.Context)
 		wantQuits int
 	}{
-		{"a call on the shared connection", eval, 0},
 		{"a call that waits for replicas", evalAndWait, 1},
+		{"a call on the shared connection", eval, 0},
 		{"a call that gets no reply", func(ctx context.Context) { client.abandon(); evalAndWait(ctx) }, 0},
 		{"READONLY", func(ctx context.Context) { _, _ = s.Eval(ctx, readOnly, []string{"k"}, nil) }, 1},
 		{"a call after READONLY", eval, 1},
