@@ -74,7 +74,8 @@ type Lease = core.Lease
 //   - Timeout is how long a node has to reply. The default is 3 s.
 //   - KeyPrefix is prepended to each lock's name to form its Redis key.
 //   - Observer receives events for logs, metrics and traces.
-//   - RestartGuard and MinReplicas keep a restart or a failover from granting a lock twice, each at a cost.
+//   - RestartGuard and MinReplicas can keep a restart or a failover from granting a lock twice, each at a cost in
+//     availability.
 type Options = core.Options
 
 // LockOptions configures a single lock, through the lock's With method. See [core.LockOptions] for details.
