@@ -254,22 +254,26 @@ func TestDoctorChecksTheTimeoutOfEachSentinel(t *testing.T) {
 	sh.run(`redlatch doctor --expiry 140s`).expect(1, "down-after-milliseconds is 61000")
 
 	if middle.Do(t.Context(), "ACL", "SETUSER", "default", "-sentinel|replicas").Err() == nil { // from Redis 7
-		const unknown = "unknown: cannot read down-after-milliseconds"
-		sh.run(`redlatch doctor --expiry 140s`).expect(3, unknown, "+sentinel|replicas")
-		sh.withNodes(sentinelURL(sentinel.Name(), sentinel.Addrs()[1])).run(`redlatch doctor`).expect(3, unknown)
+		sh.run(`redlatch doctor`).expect(3, "unknown: cannot read down-after-milliseconds: "+sentinel.Addrs()[1],
+			"+sentinel|replicas", "down-after-milliseconds is 60000")
+		check(t, middle.Do(t.Context(), "ACL", "SETUSER", "default", "+@all").Err())
 	}
+
+	check(t, middle.Do(t.Context(), "SENTINEL", "REMOVE", sentinel.Name()).Err())
+	sh.run(`redlatch doctor --expiry 140s`).expect(1).without("down-after-milliseconds")
 }
 
 func TestHungSentinelIsSkippedButSlowPrimaryIsAwaited(t *testing.T) {
 	sh := newShell(t, 0)
 	sentinel := startSentinel(t)
-	const list = `redlatch ls --timeout 12s`
 
 	// The client waits for every Sentinel in the URL before it connects to the primary.
-	sh.withNodes(sentinelURL(sentinel.Name(), hungAddr(t), sentinel.Addrs()[0])).run(list).expect(0)
+	sh.withNodes(sentinelURL(sentinel.Name(), hungAddr(t), sentinel.Addrs()[0])).
+		run(`redlatch run -n --timeout 12s --expiry 5m job -- true`).expect(0)
 
+	// Unlike run, ls does not send its commands again.
 	check(t, newClient(t, sentinel.Servers()[0].Addr()).ClientPause(t.Context(), 6*time.Second).Err())
-	sh.withNodes(sentinelURL(sentinel.Name(), sentinel.Addrs()[0])).run(list).expect(0)
+	sh.withNodes(sentinelURL(sentinel.Name(), sentinel.Addrs()[0])).run(`redlatch ls --timeout 12s`).expect(0)
 }
 
 func TestCluster(t *testing.T) {

@@ -39,6 +39,7 @@ const (
 func TestDiagnose(t *testing.T) {
 	guarded := redlatch.Options{RestartGuard: time.Minute}
 	oneReplica := redlatch.Options{MinReplicas: 1}
+	expiry := func(seconds time.Duration) redlatch.Options { return redlatch.Options{Expiry: seconds * time.Second} }
 	infoDenied := []failedCommand{{"INFO", "NOPERM"}}
 
 	for _, tt := range []struct {
@@ -82,16 +83,14 @@ func TestDiagnose(t *testing.T) {
 		{name: "replica in sync", info: "connected_slaves:1\nslave0:ip=::1,state=online,offset=10,lag=0", opts: oneReplica},
 		{name: "replica without a state or an offset", info: "connected_slaves:1\nslave0:name=b", opts: oneReplica},
 
-		{name: "advised timeout", facts: facts{failoverSetting: sentinelTimeout, failoverTimeout: 5 * time.Second},
-			opts: redlatch.Options{Expiry: 30 * time.Second}},
-		{name: "timeout too long", facts: facts{failoverSetting: sentinelTimeout, failoverTimeout: 5001 * time.Millisecond},
-			opts: redlatch.Options{Expiry: 30 * time.Second}, level: Warning, problem: "down-after-milliseconds is 5001"},
-		{name: "advised expiry", facts: facts{failoverSetting: clusterTimeout, failoverTimeout: 15 * time.Second},
-			opts: redlatch.Options{Expiry: 50 * time.Second}},
-		{name: "expiry too short", facts: facts{failoverSetting: clusterTimeout, failoverTimeout: 15 * time.Second},
-			opts: redlatch.Options{Expiry: 49 * time.Second}, level: Warning, problem: "cluster-node-timeout is 15000"},
-		{name: "timeout denied", facts: facts{failoverSetting: clusterTimeout},
-			level: Unknown, problem: "cannot read cluster-node-timeout"},
+		{name: "advised timeout", facts: facts{failoverTimeout: 5 * time.Second}, opts: expiry(30)},
+		{name: "timeout too long", facts: facts{failoverTimeout: 5001 * time.Millisecond}, opts: expiry(30),
+			level: Warning, problem: "down-after-milliseconds is 5001"},
+		{name: "advised expiry", facts: facts{failoverTimeout: 30 * time.Second}, opts: expiry(80)},
+		{name: "expiry too short", facts: facts{failoverTimeout: 30 * time.Second}, opts: expiry(79),
+			level: Warning, problem: "--expiry of 1m19s"},
+		{name: "timeout denied", info: "cluster_enabled:1", level: Unknown, problem: "cluster-node-timeout: NOPERM",
+			facts: facts{failoverTimeoutErr: errors.New("NOPERM"), clusterInfo: parseFields(healthyCluster)}},
 
 		{name: "several primaries", info: "crdt_guid:8", level: Unsafe, problem: "Active-Active"},
 
@@ -302,9 +301,17 @@ func TestOnlyAShardsOwnReplicasCount(t *testing.T) {
 }
 
 func TestFailingSentinelsAreNotMistakenForNoReplicas(t *testing.T) {
-	p := &prober{sentinel: &redis.FailoverOptions{SentinelAddrs: []string{"127.0.0.1:1"}, DialerRetries: 1}}
-	if _, _, err := p.querySentinels(t.Context()); err == nil {
-		t.Error("got no error, although no Sentinel has replied")
+	errDial := errors.New("the node's own dialer has failed")
+	p := &prober{sentinel: &redis.FailoverOptions{
+		SentinelAddrs: []string{"127.0.0.1:1"},
+		Dialer:        func(context.Context, string, string) (net.Conn, error) { return nil, errDial },
+		DialerRetries: 1,
+	}}
+
+	var f facts
+	p.querySentinels(t.Context(), &f)
+	if !errors.Is(f.knownReplicasErr, errDial) || !errors.Is(f.failoverTimeoutErr, errDial) {
+		t.Errorf("got the errors %v and %v, although no Sentinel has replied", f.knownReplicasErr, f.failoverTimeoutErr)
 	}
 }
 
