@@ -89,8 +89,6 @@ func TestDiagnose(t *testing.T) {
 		{name: "advised expiry", facts: facts{failoverTimeout: 30 * time.Second}, opts: expiry(80)},
 		{name: "expiry too short", facts: facts{failoverTimeout: 30 * time.Second}, opts: expiry(79),
 			level: Warning, problem: "--expiry of 1m19s"},
-		{name: "timeout denied", info: "cluster_enabled:1", level: Unknown, problem: "cluster-node-timeout: NOPERM",
-			facts: facts{failoverTimeoutErr: errors.New("NOPERM"), clusterInfo: parseFields(healthyCluster)}},
 
 		{name: "several primaries", info: "crdt_guid:8", level: Unsafe, problem: "Active-Active"},
 
@@ -296,6 +294,31 @@ func TestOnlyAShardsOwnReplicasCount(t *testing.T) {
 		warns := strings.Contains(fmt.Sprint(diagnose(f, p.opts).Findings), "cluster-node-timeout is 15000")
 		if warns != (want != nil) {
 			t.Errorf("with %s nodes, got a warning about the timeout: %t", knownNodes, warns)
+		}
+	}
+}
+
+// A secretiveShard gives err in reply to CONFIG GET, or no value if that is nil.
+type secretiveShard struct {
+	shardClient
+	err error
+}
+
+func (c secretiveShard) ConfigGet(context.Context, string) *redis.MapStringStringCmd {
+	return redis.NewMapStringStringResult(nil, c.err)
+}
+
+func TestClusterTimeoutThatCannotBeReadIsUnknown(t *testing.T) {
+	servers := redistest.Start(t, 1, nil)
+	redistest.NeedReal(t, servers)
+	client := redis.NewClient(&redis.Options{Addr: servers[0].Addr()})
+	defer client.Close()
+
+	for reason, err := range map[string]error{"NOPERM": errors.New("NOPERM"), "CONFIG GET omits it": nil} {
+		p := &prober{client: secretiveShard{shardClient{client, "5"}, err}, key: t.Name()}
+		findings := fmt.Sprint(diagnose(p.probe(t.Context()), p.opts).Findings)
+		if !strings.Contains(findings, "unknown cannot read cluster-node-timeout: "+reason+" grant +config|get") {
+			t.Errorf("with %s, got %s", reason, findings)
 		}
 	}
 }
