@@ -39,7 +39,7 @@ const (
 func TestDiagnose(t *testing.T) {
 	guarded := redlatch.Options{RestartGuard: time.Minute}
 	oneReplica := redlatch.Options{MinReplicas: 1}
-	expiry := func(seconds time.Duration) redlatch.Options { return redlatch.Options{Expiry: seconds * time.Second} }
+	expiry := func(d time.Duration) redlatch.Options { return redlatch.Options{Expiry: d} }
 	infoDenied := []failedCommand{{"INFO", "NOPERM"}}
 
 	for _, tt := range []struct {
@@ -83,11 +83,11 @@ func TestDiagnose(t *testing.T) {
 		{name: "replica in sync", info: "connected_slaves:1\nslave0:ip=::1,state=online,offset=10,lag=0", opts: oneReplica},
 		{name: "replica without a state or an offset", info: "connected_slaves:1\nslave0:name=b", opts: oneReplica},
 
-		{name: "advised timeout", facts: facts{failoverTimeout: 5 * time.Second}, opts: expiry(30)},
-		{name: "timeout too long", facts: facts{failoverTimeout: 5001 * time.Millisecond}, opts: expiry(30),
+		{name: "advised timeout", facts: facts{failoverTimeout: 5 * time.Second}, opts: expiry(30 * time.Second)},
+		{name: "timeout too long", facts: facts{failoverTimeout: 5001 * time.Millisecond}, opts: expiry(30 * time.Second),
 			level: Warning, problem: "down-after-milliseconds is 5001"},
-		{name: "advised expiry", facts: facts{failoverTimeout: 30 * time.Second}, opts: expiry(80)},
-		{name: "expiry too short", facts: facts{failoverTimeout: 30 * time.Second}, opts: expiry(79),
+		{name: "advised expiry", facts: facts{failoverTimeout: 30 * time.Second}, opts: expiry(80 * time.Second)},
+		{name: "expiry too short", facts: facts{failoverTimeout: 30 * time.Second}, opts: expiry(79 * time.Second),
 			level: Warning, problem: "--expiry of 1m19s"},
 
 		{name: "several primaries", info: "crdt_guid:8", level: Unsafe, problem: "Active-Active"},
