@@ -36,8 +36,10 @@
 //
 // A *redis.Client discards a connection on which it gets READONLY, so leases survive. Version 9.7.3 does not recognize
 // that error in a script on Redis 6; upgrade, or give the locks a client of their own, with a ConnMaxLifetime of a
-// third of Options.Expiry. A cluster client may keep the connection, but in Redis Cluster a former primary replies
-// MOVED instead.
+// third of Options.Expiry. Such a client stops working soon after its dials do, even if the primary is healthy, and
+// that can lose leases.
+//
+// A cluster client may keep the connection after READONLY, but in Redis Cluster a former primary replies MOVED instead.
 //
 // # Sentinel failovers
 //
