@@ -134,15 +134,19 @@ func TestReplicaWithoutItsCopyDoesNotCount(t *testing.T) {
 	}
 }
 
-// A newPrimaryClient poses as a primary whose replica acknowledges its first write a second from now.
+// A newPrimaryClient poses as a primary whose replica acknowledges its first write a second after the first INFO.
 type newPrimaryClient struct {
 	*redis.Client
-	startedAt time.Time
+	firstInfoAt time.Time
 }
 
-func (c newPrimaryClient) Info(context.Context, ...string) *redis.StringCmd {
+func (c *newPrimaryClient) Info(context.Context, ...string) *redis.StringCmd {
+	if c.firstInfoAt.IsZero() {
+		c.firstInfoAt = time.Now()
+	}
+
 	offset := 0
-	if time.Since(c.startedAt) > time.Second {
+	if time.Since(c.firstInfoAt) > time.Second {
 		offset = 7
 	}
 	return redis.NewStringResult(fmt.Sprint("connected_slaves:1\nslave0:state=online,offset=", offset), nil)
@@ -150,7 +154,7 @@ func (c newPrimaryClient) Info(context.Context, ...string) *redis.StringCmd {
 
 func TestReplicaOfANewPrimaryGetsTimeToAcknowledge(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		p := &prober{client: newPrimaryClient{startedAt: time.Now()}}
+		p := &prober{client: &newPrimaryClient{}}
 		if info := p.readInfo(t.Context()); info["slave0"] == "" || info.copyingReplicas() != 0 {
 			t.Errorf("got %v, want a replica that has its copy", info)
 		}
@@ -160,6 +164,18 @@ func TestReplicaOfANewPrimaryGetsTimeToAcknowledge(t *testing.T) {
 			t.Error("readInfo has waited, although the replica had acknowledged")
 		}
 	})
+}
+
+func TestReplicaOfANewPrimaryIsNotReportedAsCopying(t *testing.T) {
+	servers := redistest.Start(t, 1, nil)
+	redistest.NeedReal(t, servers)
+	client := redis.NewClient(&redis.Options{Addr: servers[0].Addr()})
+	defer client.Close()
+
+	p := &prober{client: &newPrimaryClient{Client: client}, key: t.Name()}
+	if f := p.probe(t.Context()); f.info["slave0"] == "" || f.info.copyingReplicas() != 0 {
+		t.Errorf("got %v and the error %v, want a replica that has its copy", f.info, f.scriptErr)
+	}
 }
 
 func TestRepliesThatRevealACluster(t *testing.T) {
@@ -335,6 +351,23 @@ func TestFailingSentinelsAreNotMistakenForNoReplicas(t *testing.T) {
 	p.querySentinels(t.Context(), &f)
 	if !errors.Is(f.knownReplicasErr, errDial) || !errors.Is(f.failoverTimeoutErr, errDial) {
 		t.Errorf("got the errors %v and %v, although no Sentinel has replied", f.knownReplicasErr, f.failoverTimeoutErr)
+	}
+}
+
+func TestDeadSentinelDoesNotHideARefusal(t *testing.T) {
+	const dead = "127.0.0.1:1"
+	refusing := redistest.Start(t, 1, nil)[0].Addr() // an ordinary server refuses the command SENTINEL
+
+	for _, addrs := range [][]string{{refusing, dead}, {dead, refusing}} {
+		p := &prober{sentinel: &redis.FailoverOptions{SentinelAddrs: addrs, DialerRetries: 1}}
+
+		var f facts
+		p.querySentinels(t.Context(), &f)
+		for _, err := range []error{f.knownReplicasErr, f.failoverTimeoutErr} {
+			if err == nil || !strings.HasPrefix(err.Error(), refusing+": ERR") {
+				t.Errorf("with %q, got the error %v, want the refusal from %s", addrs, err, refusing)
+			}
+		}
 	}
 }
 
