@@ -23,7 +23,7 @@ test: ## Also test the adapters, the command and the integrations (under 4 min; 
 conformance: ## Run the conformance suite on each adapter (1 min); ONLY=redigo picks one, and IMAGE=valkey/valkey:8.1 another server
 	@$(if $(IMAGE),REDLATCH_IMAGE=$(IMAGE)) scripts/conformance.sh $(ONLY)
 
-test-rest: ## Run what "make test" leaves out, such as other server and client versions (about 15 min; .ci/run lists what it needs)
+test-rest: ## Run what "make test" leaves out, such as failovers and other server and client versions (about 20 min; .ci/run lists what it needs)
 	@scripts/test.sh race adapters-in-depth server-versions examples system tools
 
 test-oldest-go: ## Test the modules that support the oldest Go; GOROOT_OLDEST is its folder (default: the current Go)

@@ -38,7 +38,8 @@ func (containerBackend) check(_ context.Context, req request) error {
 		return fmt.Errorf("%w\nStart Docker, or set REDLATCH_SERVERS=process to use an installed redis-server", err)
 	}
 	if req.linked && !engine.hostNetwork {
-		return fmt.Errorf("containers that connect to each other need host networking: %w", errUnsupported)
+		return fmt.Errorf("containers that connect to each other need host networking: %w\n"+
+			"Set REDLATCH_SERVERS=process to use an installed redis-server", errUnsupported)
 	}
 	return nil
 }

@@ -17,6 +17,7 @@
 //
 // # Stability
 //
-// Only what an adapter's author needs is stable: [Start], [Addrs], [Server.Addr], the Image in [Config], the two
-// variables above, and the redistest command. The rest serves redlatch's own tests, and may change in any version.
+// Only what an adapter's author needs is stable: [Start], [StartCluster], [StartSentinel], [Addrs], [Server.Addr],
+// [Sentinel.Addrs], [Sentinel.Name], the Image in [Config], the two variables above, package failover, and the
+// redistest command. The rest serves redlatch's own tests, and may change in any version.
 package redistest

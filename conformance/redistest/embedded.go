@@ -17,7 +17,9 @@ type embeddedBackend struct{}
 
 func (embeddedBackend) check(_ context.Context, req request) error {
 	if req.linked {
-		return fmt.Errorf("miniredis has neither Cluster nor Sentinel: %w", errUnsupported)
+		return fmt.Errorf("miniredis has neither Cluster nor Sentinel: %w\n"+
+			"Set REDLATCH_SERVERS=containers to use Docker, or REDLATCH_SERVERS=process to use an installed redis-server",
+			errUnsupported)
 	}
 	if req.image != "" {
 		return fmt.Errorf("cannot run the image %s", req.image)

@@ -20,7 +20,7 @@ type Config struct {
 	// AppendOnly makes data survive [Server.Restart]. The default is no persistence.
 	AppendOnly bool
 
-	// Args are extra flags, such as "--maxmemory", "10mb". miniredis ignores them.
+	// Args are extra flags, such as "--maxmemory", "10mb". Sentinels get them too, and miniredis ignores them.
 	Args []string
 }
 

@@ -25,7 +25,7 @@ const sentinelFile = "sentinel.conf"
 // args returns the server's command line. The server keeps its data in its working directory.
 func (s spec) args() []string {
 	if s.sentinelOf != 0 {
-		return []string{sentinelFile, "--sentinel"}
+		return append([]string{sentinelFile, "--sentinel"}, s.Args...)
 	}
 
 	args := []string{"--bind", "127.0.0.1", "--port", strconv.Itoa(s.port), "--save", ""}

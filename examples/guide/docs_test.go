@@ -52,7 +52,7 @@ func goBlocks(t *testing.T, document string) (blocks []string) {
 
 func TestDocumentsQuoteCompiledCode(t *testing.T) {
 	packages := map[string][]string{
-		"docs/adapters.md":          {"conformance/internal/example", "conformance/redistest"},
+		"docs/adapters.md":          {"conformance/internal/example", "conformance/redistest", "tests/servers"},
 		"docs/clients.md":           {"adapters/*", "tests/servers"},
 		"docs/guide.md":             {"examples/guide", "examples/fences"},
 		"docs/migrate.md":           {"examples/migrate"},

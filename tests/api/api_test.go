@@ -35,7 +35,8 @@ var (
 var (
 	engineHook      = regexp.MustCompile(`\b(LeaseBackend|JoinLeases|MutexSpec)\b`)
 	stableEngine    = regexp.MustCompile(`^(func (New|\(\*Engine\) (Shutdown|Close))\(|type Engine )`)
-	stableRedistest = regexp.MustCompile(`^(func (Start|Addrs|\(\*Server\) Addr)\(|type (Config struct, )?Image )`)
+	stableRedistest = regexp.MustCompile(`^func (Start|StartCluster|StartSentinel|Addrs)\(|` +
+		`^func (\(\*Server\) Addr|\(\*Sentinel\) (Addrs|Name))\(|^type (Config struct, )?Image `)
 )
 
 func TestExportedAPIIsUnchanged(t *testing.T) {

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -60,28 +59,21 @@ func startClusterForPlannedFailover(t *testing.T) *cluster {
 func startReplicatedClusterOf(t *testing.T, image redistest.Image, nodeTimeout time.Duration) *cluster {
 	t.Helper()
 	c := startClusterOf(t, image, nodeTimeout)
-	c.replicas = startClusterOf(t, image, nodeTimeout).primaries // the simplest source of servers in cluster mode
-	for _, replica := range c.replicas {
-		replica.do(t, "CLUSTER", "RESET", "HARD")
+	var nodes []*redistest.Server
+	for _, primary := range c.primaries {
+		nodes = append(nodes, primary.Server)
+	}
+	for _, primary := range c.primaries {
+		nodes = append(nodes, redistest.AddReplica(t, primary.Server, nodes))
 	}
 
-	for i, replica := range c.replicas {
-		primary := c.primaries[i]
-		primary.do(t, "CONFIG", "SET", "repl-diskless-sync-delay", 0)
-		busPort := ownBusPort.FindStringSubmatch(primary.control.ClusterNodes(t.Context()).Val())[1]
-		replica.do(t, "CLUSTER", "MEET", "127.0.0.1", primary.port(), busPort)
-		eventually(t, "the replica knows its primary", func() bool {
-			return replica.control.ClusterReplicate(t.Context(), primary.clusterID(t)).Err() == nil
-		})
-	}
+	c.replicas = controlServers(t, nodes[len(c.primaries):])
 	for i, replica := range c.replicas {
 		replica.awaitReplicationFrom(t, c.primaries[i])
 	}
 	c.awaitAgreement(t)
 	return c
 }
-
-var ownBusPort = regexp.MustCompile(`@(\d+)\S* myself`)
 
 // awaitAgreement waits until every server is connected to every other and knows its role. A cluster serves
 // requests before that, but cannot yet forward messages or fail over.

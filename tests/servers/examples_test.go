@@ -54,16 +54,22 @@ func dialGoRedisExample(t testing.TB, e endpoint) core.Scripter {
 func dialRedigoExample(t testing.TB, e endpoint) core.Scripter {
 	pool := newExamplePool(e)
 	if e.PrimaryName != "" {
-		pool.DialContext = func(ctx context.Context) (redigo.Conn, error) {
-			addr, err := e.LookUpPrimary(ctx)
-			if err != nil {
-				return nil, err
-			}
-			return newExamplePool(endpointAt(addr)).DialContext(ctx)
-		}
+		pool = newSentinelPool(e)
 	}
 	t.Cleanup(func() { pool.Close() })
 	return redigoadapter.New(pool)
+}
+
+func newSentinelPool(e endpoint) *redigo.Pool {
+	pool := newExamplePool(e)
+	pool.DialContext = func(ctx context.Context) (redigo.Conn, error) {
+		addr, err := e.LookUpPrimary(ctx)
+		if err != nil {
+			return nil, err
+		}
+		return newExamplePool(endpointAt(addr)).DialContext(ctx)
+	}
+	return pool
 }
 
 func newExamplePool(e endpoint) *redigo.Pool {
@@ -167,6 +173,11 @@ func TestFailoverTestsUseTheDocumentedSettings(t *testing.T) {
 				t.Errorf("%s has\n\t%s\nbut the failover tests use\n\t%s", file, documented, tested)
 			}
 		}
+	}
+
+	tested := firstLiteral(t, "adapters_test.go", "redis.ClusterOptions")
+	if documented := firstLiteral(t, "../../adapters/goredis/doc.go", "redis.ClusterOptions"); documented != tested {
+		t.Errorf("package goredis advises\n\t%s\nbut the failover tests use\n\t%s", documented, tested)
 	}
 }
 
