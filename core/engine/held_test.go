@@ -123,12 +123,13 @@ func TestLeaseIsLostAtItsDeadline(t *testing.T) {
 			want.Equal(t, "end of the lease", awaitEnd(t, lease), defaultValidity)
 			want.Equal(t, "Lost is closed", fake.IsClosed(lost), true)
 			want.ErrorContains(t, cause(lease), "no extension was confirmed before the deadline: node 0: "+text)
-			want.Equal(t, "the token counts as used", node.Last("release").Arg(releaseTokenWasUsed), "1")
+			want.Equal(t, "releases before Release", node.Count("release"), 0)
 
-			// Neither a late reply nor a call of Release changes anything.
+			// Neither a late reply nor a call of Release changes the outcome.
 			extensions := node.Count("extend")
 			fake.Sleep(time.Minute)
 			want.ErrorIs(t, lease.Release(t.Context()), core.ErrLost)
+			want.Equal(t, "the token counts as used", node.Last("release").Arg(releaseTokenWasUsed), "1")
 			want.Equal(t, "deadline", validUntil(lease), defaultValidity)
 			want.Equal(t, "extensions", node.Count("extend"), extensions)
 			want.Equal(t, "releases", node.Count("release"), 1)

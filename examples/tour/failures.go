@@ -38,6 +38,8 @@ func (t *tour) partition(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	defer func() { _ = first.Release(ctx) }() // a lost lease is released too
+
 	var book ledger
 	book.write(first.Token())
 	t.event("ada", "holds the mutex with token %d, and writes to the ledger", first.Token())

@@ -2,6 +2,7 @@ package virtual_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"sync/atomic"
 	"testing"
@@ -137,8 +138,47 @@ func TestExtensionConfirmedAfterTheDeadlineDoesNotReviveTheLease(t *testing.T) {
 
 		p.machine.Step(-time.Hour)
 		w.wantEnded(lease, redlatch.ErrLost)
-		time.Sleep(fewRoundTrips)
+		wantBetween(w, "the validity that is left", time.Until(lease.ValidUntil()), -expiry, 0)
+		time.Sleep(expiry) // nothing extends the lock any more
 		w.wantFree(w.newProcess().mutex())
+	})
+}
+
+func TestHolderKeepsTheLockAfterItsDeadlineUntilItReleases(t *testing.T) {
+	for name, missDeadline := range map[string]func(*process){
+		"clock step":   func(p *process) { p.machine.Step(time.Minute) },
+		"lost replies": func(p *process) { p.inject("extend", always, dropReply) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			runAllKinds(t, func(w *world, k kind) {
+				p := w.newProcess()
+				lease := w.lock(k.lock(p))
+				next := w.wait(k.rival(w.newProcess()))
+				missDeadline(p)
+				w.awaitEnd(lease)
+
+				time.Sleep(5 * time.Second) // the work is stopping
+				w.wantWaiting(next)
+				w.wantBusy(k.rival(p))
+
+				wantEqual(w, "Release reports a loss", errors.Is(lease.Release(w.ctx), redlatch.ErrLost), true)
+				p.kill() // the program may exit at once
+				w.release(next.granted(fewRoundTrips))
+			})
+		})
+	}
+}
+
+func TestReleaseAfterTheDeadlineDoesNotWaitForUnreachableNodes(t *testing.T) {
+	runAllKinds(t, func(w *world, k kind) {
+		p := w.newProcess()
+		lease := w.lock(k.lock(p))
+		p.partition()
+		w.awaitEnd(lease)
+
+		took := timed(func() { w.wantError(lease.Release(w.ctx), redlatch.ErrLost, errNode, redlatch.ErrNoReply) })
+		wantBetween(w, "the time to release", took, tuning.SchedulingGrace, 2*tuning.SchedulingGrace)
+		w.wantNoError(p.Shutdown(w.withTimeout(ms))) // the lock is no longer in use
 	})
 }
 
@@ -185,6 +225,7 @@ func TestSettingTheWallClockBackDoesNotReviveADeadline(t *testing.T) {
 		w.awaitEnd(lease)
 		p.machine.Step(-time.Hour)
 
+		w.stepClocks(time.Hour) // lets the lock expire; a Release would itself limit ValidUntil
 		w.lock(w.newProcess().mutex())
 		if left := time.Until(lease.ValidUntil()); left > 0 {
 			w.Errorf("another process has the lock, but the lost lease claims to be valid for %v", left)

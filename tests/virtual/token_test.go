@@ -196,6 +196,7 @@ func TestTokenOfAnInterruptedHolderIsKept(t *testing.T) {
 			lease := w.lock(p.mutex())
 			interrupt(p, lease)
 			w.awaitEnd(lease)
+			_ = lease.Release(w.ctx) // before the token is read
 			time.Sleep(fewRoundTrips)
 
 			w.stepClocks(-2 * time.Second)
