@@ -60,6 +60,37 @@ func TestLockAllInOppositeOrdersDoesNotDeadlock(t *testing.T) {
 	})
 }
 
+// Each caller's request is the faster for one of the locks, so they would get one each if they tried both at once.
+func TestOneOfTwoLockAllsThatDoNotWaitWins(t *testing.T) {
+	runAllKinds(t, func(w *world, k kind) {
+		p, q := w.newProcess(), w.newProcess()
+		sets := [][]redlatch.Locker{
+			{k.lock(p), slowTry{p.Mutex("z"), fewRoundTrips}},
+			{slowTry{k.rival(q), time.Second}, q.Mutex("z")},
+		}
+
+		errs := make([]error, len(sets))
+		concurrently(len(sets), func(i int) {
+			_, errs[i] = redlatch.LockAll(w.ctx, redlatch.Within(sets[i][0], 0), redlatch.Within(sets[i][1], 0))
+		})
+		w.wantNoError(errs[0])
+		w.wantError(errs[1], redlatch.ErrNotAcquired)
+	})
+}
+
+// slowTry is a Locker whose TryLock starts late.
+type slowTry struct {
+	redlatch.Locker
+	delay time.Duration
+}
+
+func (s slowTry) Unwrap() redlatch.Locker { return s.Locker }
+
+func (s slowTry) TryLock(ctx context.Context) (*redlatch.Lease, error) {
+	time.Sleep(s.delay)
+	return s.Locker.TryLock(ctx)
+}
+
 func TestLockAllThatTimesOutHoldsNothing(t *testing.T) {
 	runOn1And3(t, func(w *world) {
 		other := w.newProcess()
