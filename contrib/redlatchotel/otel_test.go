@@ -140,6 +140,25 @@ func (f *fixture) wantSpans(want ...string) tracetest.SpanStubs {
 	return spans
 }
 
+func TestMetricsKeepOnlyTheFirstHundredNames(t *testing.T) {
+	withFixture(t, func(f *fixture) {
+		for i := range 150 {
+			f.holdFor(fmt.Sprint("order:", i), time.Minute)
+		}
+		f.wantMetrics("held{exclusive,order:99,mutex} 1", "held{exclusive,other,mutex} 50")
+
+		time.Sleep(2 * time.Minute)
+		f.wantMetrics("held{exclusive,order:99,mutex} 0", "held{exclusive,other,mutex} 0")
+	})
+}
+
+func TestNameThatIsNotUTF8IsMadeValid(t *testing.T) {
+	withFixture(t, func(f *fixture) {
+		defer f.lock(f.locks.Mutex("a\xffb")).Release(f.ctx)
+		f.wantMetrics("held{exclusive,a?b,mutex} 1")
+	})
+}
+
 func TestWaitAndHoldAreRecorded(t *testing.T) {
 	withFixture(t, func(f *fixture) {
 		f.holdFor("order/1", 15*time.Second)

@@ -27,8 +27,12 @@ func newObserver(mux *http.ServeMux) (func(observe.Event), error) {
 	return redlatchotel.New(&redlatchotel.Options{
 		MeterProvider: metric.NewMeterProvider(metric.WithReader(exporter)),
 		LockName: func(name string) string {
-			group, _, _ := strings.Cut(name, "/") // "order" for "order/4711"
-			return group
+			for _, group := range []string{"order", "catalog", "pool", "leader"} { // list your own
+				if strings.HasPrefix(name, group) { // as in "order:4711" or "order/4711"
+					return group
+				}
+			}
+			return "other"
 		},
 	})
 }
