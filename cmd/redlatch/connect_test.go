@@ -39,6 +39,14 @@ func TestSourcesOfNodes(t *testing.T) {
 	fromFile.withEnv("REDLATCH_NODES_FILE=missing").run(isHeld).expect(64, "missing: no such file")
 }
 
+func TestEmptyEntryAmongTheNodesIsRefused(t *testing.T) {
+	sh := newShell(t, 2)
+	a, b := sh.nodes[0], sh.nodes[1]
+	for _, list := range []string{"," + a, " ," + a, a + ",," + b, a + ", ," + b, a + ",", a + ",\n", ",,"} {
+		sh.withNodes(list).run(`redlatch run -n job -- true`).expect(64, "REDLATCH_NODES has an empty entry")
+	}
+}
+
 func TestThereIsNoDefaultNode(t *testing.T) {
 	sh := newShell(t, 0)
 	if _, err := os.Stat("/etc/redlatch/nodes"); err == nil {
