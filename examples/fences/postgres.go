@@ -103,6 +103,9 @@ func Transfer(ctx context.Context, locks *redlatch.Provider, db *pgxpool.Pool, f
 // The server ends such a transaction after idle_in_transaction_session_timeout, or tcp_user_timeout if it is sending a
 // large result. Both are off by default.
 //
+// Services that use equal lock names for different data need a table each, or they refuse each other's tokens; do not
+// put the KeyPrefix in lockName instead, because a change of prefix would then bypass the stored tokens.
+//
 //	CREATE TABLE fences (name text PRIMARY KEY, token bigint NOT NULL)
 func FencePostgres(ctx context.Context, tx pgx.Tx, lockName string, token int64) error {
 	if err := checkToken(token); err != nil {

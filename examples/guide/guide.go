@@ -80,21 +80,21 @@ func renderReport(ctx context.Context, locks *redlatch.Provider, render func(con
 	})
 }
 
-func beginDeployment(ctx context.Context, locks *redlatch.Provider, pipeline, commit string) error {
+func beginDeployment(ctx context.Context, locks *redlatch.Provider, runID, commit string) error {
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Minute)
 	defer cancel()
 	lock := locks.OwnedLock("deploy/prod")
-	_, err := lock.Acquire(ctx, pipeline, time.Hour, []byte(commit))
+	_, err := lock.Acquire(ctx, runID, time.Hour, []byte(commit))
 
 	var held *owned.HeldError
 	if errors.As(err, &held) && held.SameOwner { // this step is being retried
-		_, err = lock.Renew(ctx, pipeline, time.Hour)
+		_, err = lock.Renew(ctx, runID, time.Hour)
 	}
 	return err
 }
 
-func endDeployment(ctx context.Context, locks *redlatch.Provider, pipeline string) error {
-	return locks.OwnedLock("deploy/prod").Release(ctx, pipeline)
+func endDeployment(ctx context.Context, locks *redlatch.Provider, runID string) error {
+	return locks.OwnedLock("deploy/prod").Release(ctx, runID)
 }
 
 func runScheduler(ctx context.Context, locks *redlatch.Provider, schedule Work) error {

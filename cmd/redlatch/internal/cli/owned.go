@@ -66,7 +66,7 @@ type ownedFlags struct {
 }
 
 func (f *ownedFlags) addOwner(cmd *cobra.Command) {
-	cmd.Flags().StringVar(&f.owner, "owner", "", "who the lock belongs to, such as the ID of a pipeline")
+	cmd.Flags().StringVar(&f.owner, "owner", "", "who the lock belongs to; must be unique to the run")
 	allowEnvironment(cmd.Flags(), "owner")
 }
 
