@@ -6,7 +6,7 @@ export GOWORK := off
 # Take this only from the command line. Many environments have an unrelated IMAGE.
 IMAGE :=
 
-.PHONY: help demo check test conformance test-rest test-oldest-go lint sim chaos spec mutants bench packages release
+.PHONY: help demo check test conformance test-rest test-oldest-go lint tidy sim chaos spec mutants bench packages release
 
 help:
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "make %-16s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -31,6 +31,9 @@ test-oldest-go: ## Test the modules that support the oldest Go; GOROOT_OLDEST is
 
 lint: ## Run golangci-lint and luacheck, and check go.mod files and generated code
 	@scripts/lint.sh
+
+tidy: ## Run go mod tidy in every module, as is needed after a dependency has changed in any
+	@scripts/tidy.sh
 
 sim: ## Simulate random faults for HOURS=10 of virtual time, from a random SEED
 	scripts/sim.sh $(or $(HOURS),10) $(SEED)

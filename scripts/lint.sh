@@ -7,7 +7,8 @@ scratch=$(mktemp -d)
 trap 'rm -rf "$scratch"' EXIT
 
 lint_module() {
-	go mod tidy -diff && "$golangci_lint" run --allow-serial-runners --show-stats=false
+	go mod tidy -diff || fail "run make tidy"
+	"$golangci_lint" run --allow-serial-runners --show-stats=false
 }
 
 root_has_no_dependencies() {
