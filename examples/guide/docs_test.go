@@ -93,6 +93,28 @@ func TestLinksHaveTargets(t *testing.T) {
 	}
 }
 
+func TestCitedTestsExist(t *testing.T) {
+	var tests strings.Builder
+	for _, dirs := range []string{".", "*", "*/*", "*/*/*"} {
+		for _, path := range glob(t, dirs+"/*_test.go") {
+			tests.WriteString(readFile(t, path))
+		}
+	}
+
+	citation := regexp.MustCompile("`((?:Test|Fuzz)\\w+)`")
+	for _, document := range []string{"docs/guarantees.md", "docs/safety.md"} {
+		matches := citation.FindAllStringSubmatch(readFile(t, repoRoot, document), -1)
+		if len(matches) == 0 {
+			t.Errorf("%s cites no test", document)
+		}
+		for _, match := range matches {
+			if !strings.Contains(tests.String(), "\nfunc "+match[1]+"(") {
+				t.Errorf("%s cites %s, which does not exist", document, match[1])
+			}
+		}
+	}
+}
+
 // Error messages, comments and doctor name procedures by their anchors.
 func TestProceduresThatCodeNamesExist(t *testing.T) {
 	reference := regexp.MustCompile(`(docs/[\w-]+\.md)#([\w-]+)`)
