@@ -44,7 +44,13 @@ var (
 	sharedServers []*redistest.Server // three servers that tests must not reconfigure
 )
 
+// linkedMain keeps the command's code in the test binary. The linker would drop it, and go test would then reuse a
+// cached result after that code has changed.
+var linkedMain func() //nolint:unused // assigning it is enough
+
 func TestMain(m *testing.M) {
+	linkedMain = main
+
 	// Most tests wait for timers, so the number of cores is too low a default.
 	if err := flag.Set("test.parallel", "12"); err != nil {
 		log.Fatal(err)
