@@ -4,9 +4,4 @@
 //
 // Each test starts its own servers with package redistest, and is skipped if none can be started. The
 // tests mostly wait, so they run in parallel. They assert only generous bounds on time.
-//
-// Two measurements of Options.MinReplicas run only on request:
-//
-//	go test -v -timeout 0 -run TestMeasureFailovers -failovers 50 [-replicas 2] [-kill]
-//	go test -run '^$' -bench MinReplicas
 package servers

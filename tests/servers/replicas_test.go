@@ -144,7 +144,7 @@ func TestMinReplicasPreventsDoubleGrantsInPlannedFailover(t *testing.T) {
 	t.Parallel()
 	g := startSentinelGroup(t, 1)
 	lockers := newUniqueLockers(t, g)
-	failOverUnderLoad(t, g, lockers, func() { g.requestFailover(t) })
+	failOverUnderLoad(t, g, lockers)
 
 	twiceWithoutWaiting := 0
 	for _, l := range lockers {

@@ -79,13 +79,11 @@ func (g *sentinelGroup) requestFailover(t testing.TB) {
 	g.awaitPromotion(t)
 }
 
-// killPrimary kills the primary, and returns it once a replica has been promoted.
-func (g *sentinelGroup) killPrimary(t testing.TB) *server {
+// killPrimary kills the primary, and waits until a replica has been promoted.
+func (g *sentinelGroup) killPrimary(t testing.TB) {
 	t.Helper()
-	killed := g.primary
-	redistest.Do(t, killed.Kill)
+	redistest.Do(t, g.primary.Kill)
 	g.awaitAutomaticFailover(t)
-	return killed
 }
 
 // losePrimaryAndSentinel applies fault to the primary and the first Sentinel, as if they shared a machine, and
