@@ -25,7 +25,42 @@ jobs:
       - run: sudo apt-get update && sudo apt-get install --no-install-recommends lua-check spin
       - run: make -k lint demo spec
 
+  vet:
+    strategy:
+      fail-fast: false
+      matrix:
+        goos: [darwin, windows]
+    runs-on: ubuntu-24.04
+    timeout-minutes: 15
+    steps:
+      - uses: actions/checkout@v7
+      - uses: actions/setup-go@v7
+        with:
+          go-version-file: go.work
+          cache-dependency-path: '**/go.sum'
+      - name: Vet each published module
+        env:
+          GOOS: ${{ matrix.goos }}
+        run: |
+          source scripts/lib.sh
+          for module in $(published_modules); do
+            step "$module" go vet ./...
+          done
+          summarize_steps
+
   test:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 20
+    steps:
+      - uses: actions/checkout@v7
+      - uses: actions/setup-go@v7
+        with:
+          go-version: stable
+          cache-dependency-path: '**/go.sum'
+      - run: sudo apt-get update && sudo apt-get install --no-install-recommends redis-server lua5.4 luajit
+      - run: make test
+
+  test-rest:
     runs-on: ubuntu-24.04
     timeout-minutes: 45
     steps:
@@ -35,7 +70,17 @@ jobs:
           sudo apt-get update
           sudo apt-get install --no-install-recommends redis-server nutcracker postgresql prometheus \
             mariadb-server-core mariadb-client-core docker-registry lua5.4 luajit
+      - uses: actions/setup-go@v7
+        with:
+          go-version-file: go.work
+          cache-dependency-path: '**/go.sum'
+      - run: make test-rest
 
+  test-oldest-go:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 20
+    steps:
+      - uses: actions/checkout@v7
       - uses: actions/setup-go@v7
         with:
           go-version-file: go.mod
@@ -49,7 +94,6 @@ jobs:
           go-version-file: go.work
           cache-dependency-path: '**/go.sum'
 
-      - run: make -k test test-rest
       - name: Check that the oldest Go is the one in go.mod
         run: |
           oldest=$(sed -n 's/^go \(1\.[0-9]*\).*/\1/p' go.mod)
