@@ -46,7 +46,7 @@ var (
 
 // linkedMain keeps the command's code in the test binary. The linker would drop it, and go test would then reuse a
 // cached result after that code has changed.
-var linkedMain func() //nolint:unused // assigning it is enough
+var linkedMain func()
 
 func TestMain(m *testing.M) {
 	linkedMain = main
