@@ -149,6 +149,9 @@ func TestLeaseIsLostWhenTheLockIsMissing(t *testing.T) {
 		want.Equal(t, "deadline", validUntil(lease), 10*time.Second)
 		want.Equal(t, "releases", node.Count("release"), 1)
 		want.Equal(t, "events", events.Summary(observe.Lost), []string{"lost: missing"})
+
+		want.ErrorIs(t, lease.Release(t.Context()), core.ErrLost)
+		want.Equal(t, "releases after Release", node.Count("release"), 1)
 	})
 }
 
