@@ -11,7 +11,8 @@
 //		}, nil)
 //	}
 //
-// Package [github.com/redlatch/redlatch/conformance/redistest] starts the servers in containers.
+// Package [github.com/redlatch/redlatch/conformance/redistest] starts the servers in containers. Its subpackage
+// failover puts clients of Cluster and Sentinel through real failovers.
 //
 // Each case is a subtest with a stable name, such as Scripter/NoScript. A case that fails prints the rule
 // that it tests, and the suite ends with how many passed, failed and were skipped. Many cases put a TCP proxy

@@ -35,7 +35,7 @@ func mustFail(t *testing.T, cases, want string, test func(), env ...string) {
 	}
 
 	t.Parallel()
-	if len(env) == 0 {
+	if usesOurServers := len(env) == 0; usesOurServers {
 		redistest.StartCluster(t, nil) // skips the test if this machine cannot run the cases
 	}
 	child := exec.Command(os.Args[0], "-test.timeout=5m", "-test.run=^"+t.Name()+"$/"+cases)
