@@ -86,6 +86,7 @@ func (t *tour) outage(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	defer func() { _ = lease.Release(ctx) }()
 	t.event("grace", "holds a mutex")
 
 	t.servers[0].Close()
