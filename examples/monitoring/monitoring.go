@@ -27,7 +27,7 @@ func newObserver(mux *http.ServeMux) (func(observe.Event), error) {
 	return redlatchotel.New(&redlatchotel.Options{
 		MeterProvider: metric.NewMeterProvider(metric.WithReader(exporter)),
 		LockName: func(name string) string {
-			for _, group := range []string{"order", "catalog", "pool", "leader"} { // list your own
+			for _, group := range []string{"order", "catalog", "export", "pool", "leader"} { // list your own
 				if strings.HasPrefix(name, group) { // as in "order:4711" or "order/4711"
 					return group
 				}
