@@ -94,6 +94,14 @@ var incidents = []struct {
 		want: []alert{{"RedlatchHolderHangs", "mutex", "order", 7 * time.Minute}},
 	},
 	{
+		name: "an unlisted lock hangs and calls give up on it",
+		start: func(s *service) {
+			s.startHolding(s.mutex(0, "invoice:9"), troubleTime)
+			s.every(time.Minute, func() { s.hold(redlatch.Within(s.mutex(1, "invoice:9"), 2*time.Second), orderTime) })
+		},
+		want: []alert{{"RedlatchHolderHangs", "mutex", "other", 7 * time.Minute}},
+	},
+	{
 		name: "one order hangs in a process without metrics",
 		start: func(s *service) {
 			s.startHolding(s.outsider.Mutex("order/9"), troubleTime)

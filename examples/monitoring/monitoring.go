@@ -27,7 +27,8 @@ func newObserver(mux *http.ServeMux) (func(observe.Event), error) {
 	return redlatchotel.New(&redlatchotel.Options{
 		MeterProvider: metric.NewMeterProvider(metric.WithReader(exporter)),
 		LockName: func(name string) string {
-			for _, group := range []string{"order", "catalog", "export", "pool", "leader"} { // list your own
+			// List your own groups. The first match wins.
+			for _, group := range []string{"order", "catalog", "export", "pool", "leader"} {
 				if strings.HasPrefix(name, group) { // as in "order:4711" or "order/4711"
 					return group
 				}
