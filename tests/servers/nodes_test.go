@@ -6,7 +6,12 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/redis/rueidis"
+	"github.com/valkey-io/valkey-go"
+
 	"github.com/redlatch/redlatch"
+	rueidisadapter "github.com/redlatch/redlatch/adapters/rueidis"
+	"github.com/redlatch/redlatch/adapters/valkeygo"
 	"github.com/redlatch/redlatch/conformance/redistest"
 	"github.com/redlatch/redlatch/internal/keys"
 )
@@ -93,6 +98,32 @@ func TestWrongPasswordEndsWaitForReady(t *testing.T) {
 			}
 		}
 	})
+}
+
+// rueidis and valkey-go remove the code ERR from this reply, so only its type shows that it is one.
+func TestWrongDatabaseEndsWaitForReady(t *testing.T) {
+	t.Parallel()
+	e := startServer(t).endpoint()
+	e.Database = 99
+
+	// These fail, but with ForceSingleClient they also return a client, which docs/clients.md advises to keep.
+	r, _ := rueidis.NewClient(rueidis.ClientOption{InitAddress: e.Addrs, SelectDB: e.Database, ForceSingleClient: true})
+	t.Cleanup(r.Close)
+	v, _ := valkey.NewClient(valkey.ClientOption{InitAddress: e.Addrs, SelectDB: e.Database, ForceSingleClient: true})
+	t.Cleanup(v.Close)
+
+	for name, node := range map[string]redlatch.Scripter{
+		"go-redis":  goRedisClient.dial(t, e),
+		"redigo":    redigoClient.dial(t, e),
+		"rueidis":   rueidisadapter.New(r),
+		"valkey-go": valkeygo.New(v),
+	} {
+		ctx := testContext(t)
+		_, err := redlatch.WaitForReady(newProvider(t, nil, node).Mutex("job")).Lock(ctx)
+		if !mentions(err, "DB index is out of range") || ctx.Err() != nil || isTemporary(err) {
+			t.Errorf("%s: got error %v, want a permanent failure about the database at once", name, err)
+		}
+	}
 }
 
 // A server rejects a long command from an unauthenticated client with a protocol error rather than with NOAUTH.

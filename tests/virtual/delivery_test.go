@@ -4,6 +4,7 @@ package virtual_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"testing"
 	"time"
@@ -172,6 +173,24 @@ func TestCanceledAttemptLeavesNothingBehind(t *testing.T) {
 			})
 		})
 	}
+}
+
+// The tunnel's error looks like an error reply, after which there would be nothing to release.
+func TestAttemptWhoseReplyATunnelLosesLeavesNothingBehind(t *testing.T) {
+	runAllKinds(t, func(w *world, k kind) {
+		for _, adapt := range adapters {
+			p := w.newProcessOn(adapt, redlatch.Options{})
+			w.wantFree(k.lock(p))
+			p.inject("acquire", once, func(b batch) ([]any, error) {
+				_, _ = b.send()
+				return nil, errors.New("SSH channel lost")
+			})
+			w.wantError(w.tryLockError(k.lock(p)), errNode)
+
+			time.Sleep(100 * ms)
+			w.wantFree(k.rival(w.newProcess()))
+		}
+	})
 }
 
 func TestTryLockIsNotRefusedByItsOwnCanceledAttempt(t *testing.T) {

@@ -27,6 +27,8 @@ var nodeErrors = []struct {
 }{
 	{"connection refused", failWith(errRefused), true},
 	{"connection broken", failWith(errBroken), true},
+	{"application's dialer", failWith(fmt.Errorf("DNS lookup: %w", errRefused)), true},
+	{"application's hook", failWith(errors.New("STS token has expired")), true},
 	{"proxy cannot connect", replyWith(sim.ReplyError("ERR Connection refused")), true},
 	{"LOADING", replyWith(sim.ReplyError("LOADING Redis is loading the dataset in memory")), true},
 	{"READONLY", replyWith(sim.ReplyError("READONLY You can't write against a read only replica.")), true},
