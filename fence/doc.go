@@ -1,0 +1,29 @@
+// Package fence makes PostgreSQL, MySQL and MariaDB refuse a holder that has lost its lock without noticing, for
+// example because its process was paused.
+//
+// Create a table once. This is the one for PostgreSQL; [MySQL] has its own.
+//
+//	CREATE TABLE fences (name text PRIMARY KEY, token bigint NOT NULL)
+//
+// Then take the lock, begin a transaction, and present the lease before any other statement:
+//
+//	err := redlatch.DoWithLease(ctx, mutex, func(ctx context.Context, lease *redlatch.Lease) error {
+//		return pgx.BeginFunc(ctx, db, func(tx pgx.Tx) error {
+//			if err := fence.Pgx(ctx, tx, "fences", lease); err != nil {
+//				return err
+//			}
+//			return update(ctx, tx) // reads and writes through tx
+//		})
+//	})
+//
+// With database/sql, GORM, bun and the like, call [Postgres] or [MySQL] instead; [Tx] says what to pass. The comment of
+// [Postgres] describes all three functions. They are safe for concurrent use, each call with its own transaction.
+//
+// # The table
+//
+// The table has a row for each lock's name, with the highest fencing token that has been presented. A lower token is
+// refused with [ErrStaleToken].
+//
+// Never delete a row, because a delayed transaction would find nothing to compare with. Services that use equal lock
+// names for different data need a table each, or they refuse each other's tokens.
+package fence

@@ -1,0 +1,127 @@
+//go:build go1.25
+
+package fence_test
+
+import (
+	"context"
+	"database/sql"
+	"database/sql/driver"
+	"errors"
+	"io"
+	"testing"
+
+	"github.com/redlatch/redlatch/fence"
+	"github.com/redlatch/redlatch/internal/testkit/want"
+)
+
+// A server is a scripted database, and its own connection for database/sql. It runs no SQL. The statements themselves
+// are tested on real servers, in examples/fences.
+type server struct {
+	rows     [][]driver.Value // the result of each query
+	affected int64            // the result of each other statement
+	failAt   int              // the number of the statement that fails with err, counting from 1
+	err      error
+
+	statements []statement
+	rolledBack bool
+}
+
+type statement struct {
+	text string
+	args []any
+}
+
+// newServer returns a server that accepts every token.
+func newServer() *server { return &server{rows: [][]driver.Value{{0, 0}}, affected: 1} }
+
+func (s *server) record(text string, args []driver.NamedValue) error {
+	received := statement{text: text}
+	for _, arg := range args {
+		received.args = append(received.args, arg.Value)
+	}
+	s.statements = append(s.statements, received)
+
+	if len(s.statements) == s.failAt {
+		return s.err
+	}
+	return nil
+}
+
+func (s *server) ExecContext(_ context.Context, text string, args []driver.NamedValue) (driver.Result, error) {
+	return driver.RowsAffected(s.affected), s.record(text, args)
+}
+
+func (s *server) QueryContext(_ context.Context, text string, args []driver.NamedValue) (driver.Rows, error) {
+	return &rows{s.rows}, s.record(text, args)
+}
+
+func (s *server) Rollback() error {
+	s.rolledBack = true
+	return nil
+}
+
+func (s *server) Connect(context.Context) (driver.Conn, error) { return s, nil }
+func (s *server) Driver() driver.Driver                        { return nil }
+func (s *server) Prepare(string) (driver.Stmt, error)          { return nil, errors.ErrUnsupported }
+func (s *server) Begin() (driver.Tx, error)                    { return s, nil }
+func (s *server) Commit() error                                { return nil }
+func (s *server) Close() error                                 { return nil }
+
+type rows struct{ left [][]driver.Value }
+
+func (r *rows) Columns() []string { return []string{"token", "uses"} }
+func (r *rows) Close() error      { return nil }
+
+func (r *rows) Next(row []driver.Value) error {
+	if len(r.left) == 0 {
+		return io.EOF
+	}
+	copy(row, r.left[0])
+	r.left = r.left[1:]
+	return nil
+}
+
+// A presentFunc is a function of package fence.
+type presentFunc func(ctx context.Context, tx fence.Tx, table string, holder fence.Holder) error
+
+var functions = map[string]presentFunc{
+	"Postgres": fence.Postgres,
+	"MySQL":    fence.MySQL,
+	"Pgx": func(ctx context.Context, tx fence.Tx, table string, holder fence.Holder) error {
+		return fence.Pgx(ctx, pgxTx{tx}, table, holder)
+	},
+}
+
+// present calls f in a new transaction, and checks that it rolls back if, and only if, it fails.
+func (s *server) present(t *testing.T, f presentFunc, table string, holder fence.Holder) error {
+	t.Helper()
+	db := sql.OpenDB(s)
+	defer db.Close()
+	tx, err := db.Begin()
+	want.NoError(t, err)
+	defer tx.Commit()
+
+	err = f(t.Context(), tx, table, holder)
+	if s.rolledBack != (err != nil) {
+		t.Errorf("rolled back: %t, although the error is %v", s.rolledBack, err)
+	}
+	return err
+}
+
+// A pgxTx gives a transaction the methods of pgx.
+type pgxTx struct{ tx fence.Tx }
+
+func (p pgxTx) Rollback(context.Context) error { return p.tx.Rollback() }
+
+func (p pgxTx) Exec(ctx context.Context, query string, args ...any) (commandTag, error) {
+	result, err := p.tx.ExecContext(ctx, query, args...)
+	if err != nil {
+		return 0, err
+	}
+	affected, err := result.RowsAffected()
+	return commandTag(affected), err
+}
+
+type commandTag int64
+
+func (c commandTag) RowsAffected() int64 { return int64(c) }

@@ -1,0 +1,82 @@
+package fence
+
+import (
+	"cmp"
+	"context"
+	"database/sql"
+	"errors"
+	"fmt"
+	"regexp"
+	"slices"
+
+	"github.com/redlatch/redlatch/core"
+)
+
+// ErrStaleToken means that a later holder of the lock has presented its token. The transaction has been rolled back.
+// To try again, release the lease and take the lock again.
+var ErrStaleToken = errors.New("stale fencing token")
+
+// A Tx is a transaction of database/sql, or of a library that is built on it.
+//
+//   - In database/sql and sqlx, pass the transaction itself. So too in ent, with its feature sql/execquery.
+//   - In GORM, pass tx.Statement.ConnPool.(fence.Tx), which panics outside a transaction.
+//   - In bun, pass tx.Tx.
+type Tx interface {
+	ExecContext(ctx context.Context, query string, args ...any) (sql.Result, error)
+	QueryContext(ctx context.Context, query string, args ...any) (*sql.Rows, error)
+	Rollback() error
+}
+
+// The table's name becomes part of each statement, so it must need no quoting.
+var tableName = regexp.MustCompile(`^[A-Za-z_]\w*(\.[A-Za-z_]\w*)?$`)
+
+// checkArguments returns the locks that holder stands for, in the order in which their rows must be locked.
+func checkArguments(table string, holder Holder) ([]heldLock, error) {
+	if !tableName.MatchString(table) {
+		return nil, fmt.Errorf("%w: %q is not a table's name, such as fences or app.fences", core.ErrInvalid, table)
+	}
+	locks, err := locksOf(holder)
+	if err != nil {
+		return nil, fmt.Errorf("%w: %w", core.ErrInvalid, err)
+	}
+
+	// If a former holder locked the same rows in another order, the two transactions could deadlock.
+	slices.SortFunc(locks, func(a, b heldLock) int { return cmp.Compare(a.name, b.name) })
+	return locks, nil
+}
+
+// rollBackOnError makes sure that a caller who ignores err cannot commit. It returns the error for that caller.
+func rollBackOnError(err error, rollback func() error) error {
+	if err == nil {
+		return nil
+	}
+	_ = rollback() // even if this fails, the client no longer lets the transaction commit
+	return fmt.Errorf("fence: %w", err)
+}
+
+// execSQL runs a statement, and returns the number of rows that it has affected.
+func execSQL(ctx context.Context, tx Tx, query string, args ...any) (int64, error) {
+	result, err := tx.ExecContext(ctx, query, args...)
+	if err != nil {
+		return 0, err
+	}
+	return result.RowsAffected()
+}
+
+// These are the SQLSTATEs of a missing table in PostgreSQL and MySQL.
+var missingTable = regexp.MustCompile(`\b(42P01|42S02)\b`)
+
+// explainMissingTable adds the statement create to err, if err says that the table does not exist.
+func explainMissingTable(err error, create string) error {
+	// Most drivers put the SQLSTATE in the message, but lib/pq 1.10 has only the method.
+	text := err.Error()
+	var withState interface{ SQLState() string }
+	if errors.As(err, &withState) {
+		text = withState.SQLState()
+	}
+
+	if !missingTable.MatchString(text) {
+		return err
+	}
+	return fmt.Errorf("%w; run %s", err, create)
+}

@@ -1,0 +1,230 @@
+//go:build go1.25
+
+package fence_test
+
+import (
+	"database/sql"
+	"database/sql/driver"
+	"errors"
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/redlatch/redlatch"
+	"github.com/redlatch/redlatch/core"
+	"github.com/redlatch/redlatch/core/engine"
+	"github.com/redlatch/redlatch/fence"
+	"github.com/redlatch/redlatch/internal/testkit/fake"
+	"github.com/redlatch/redlatch/internal/testkit/want"
+)
+
+var holder = fence.Token("a", 7)
+
+// lock acquires a lock on a node of its own, whose grant has the given fields.
+func lock(t *testing.T, newLock func(*redlatch.Provider) redlatch.Locker, grant ...any) *redlatch.Lease {
+	node := fake.NewNode()
+	node.On("acquire", fake.Reply(append([]any{int(engine.OK)}, grant...)))
+	locks, err := redlatch.New(nil, node.Basic())
+	want.NoError(t, err)
+	t.Cleanup(func() { locks.Close() })
+	return fake.Lock(t, newLock(locks))
+}
+
+func lockMutex(t *testing.T, name string, token int) *redlatch.Lease {
+	return lock(t, func(locks *redlatch.Provider) redlatch.Locker { return locks.Mutex(name) }, token)
+}
+
+// An application may keep its lease in a type of its own.
+type job struct{ *redlatch.Lease }
+
+// Processes of different versions share a table, so the meaning of its rows must not change.
+func TestStatements(t *testing.T) {
+	postgres := []statement{{
+		"INSERT INTO app.fences AS stored (name, token) VALUES ($1, $2) " +
+			"ON CONFLICT (name) DO UPDATE SET token = excluded.token WHERE stored.token <= excluded.token",
+		[]any{"a", int64(7)},
+	}}
+	mysql := []statement{
+		{"INSERT INTO app.fences (name, token, uses) VALUES (?, 0, 0) ON DUPLICATE KEY UPDATE name = name", []any{"a"}},
+		{"SELECT token, uses FROM app.fences WHERE name = ?", []any{"a"}},
+		{
+			"UPDATE app.fences SET token = ?, uses = uses + 1 WHERE name = ? AND token <= ? AND uses = ?",
+			[]any{int64(7), "a", int64(7), int64(3)},
+		},
+	}
+
+	for name, statements := range map[string][]statement{"Postgres": postgres, "Pgx": postgres, "MySQL": mysql} {
+		s := newServer()
+		s.rows = [][]driver.Value{{5, 3}}
+		want.NoError(t, s.present(t, functions[name], "app.fences", holder))
+		want.Equal(t, "the statements of "+name, s.statements, statements)
+	}
+}
+
+func TestPostgresRefusesATokenThatItHasNotStored(t *testing.T) {
+	for _, name := range []string{"Postgres", "Pgx"} {
+		s := newServer()
+		s.affected = 0
+		err := s.present(t, functions[name], "fences", holder)
+		want.ErrorIs(t, err, fence.ErrStaleToken)
+		want.ErrorContains(t, err, `lock "a", token 7`)
+	}
+}
+
+func TestMySQLComparesTheTokenWithTheStoredOne(t *testing.T) {
+	for stored, wantErr := range map[int]error{6: nil, 7: nil, 8: fence.ErrStaleToken} {
+		s := newServer()
+		s.rows = [][]driver.Value{{stored, 1}}
+		if err := s.present(t, fence.MySQL, "fences", holder); !errors.Is(err, wantErr) {
+			t.Errorf("with %d stored, the token 7 got %v, want %v", stored, err, wantErr)
+		}
+	}
+}
+
+func TestMySQLRefusesAnOldSnapshot(t *testing.T) {
+	rowIsMissing, rowHasChanged := newServer(), newServer()
+	rowIsMissing.rows = nil
+	rowHasChanged.affected = 0
+
+	for _, s := range []*server{rowIsMissing, rowHasChanged} {
+		err := s.present(t, fence.MySQL, "fences", holder)
+		want.ErrorContains(t, err, "snapshot")
+		want.ErrorIsNot(t, err, fence.ErrStaleToken) // the holder may try again
+	}
+}
+
+func TestMySQLRefusesSeveralRowsForOneLock(t *testing.T) {
+	s := newServer()
+	s.rows = [][]driver.Value{{0, 0}, {8, 1}}
+	want.ErrorContains(t, s.present(t, fence.MySQL, "fences", holder), "primary key")
+}
+
+func TestMySQLRefusesANameThatItsColumnCannotHold(t *testing.T) {
+	longest := strings.Repeat("é", 100)
+	want.NoError(t, newServer().present(t, fence.MySQL, "fences", fence.Token(longest, 7)))
+
+	s := newServer()
+	both := core.JoinLeases(t.Context(), lockMutex(t, "a", 1), lockMutex(t, longest+"x", 2))
+	want.ErrorIs(t, s.present(t, fence.MySQL, "fences", both), redlatch.ErrInvalid)
+	want.Equal(t, "statements", len(s.statements), 0)
+}
+
+func TestMembersArePresentedInTheOrderOfTheirNames(t *testing.T) {
+	a, b, c := lockMutex(t, "a", 3), lockMutex(t, "b", 1), lockMutex(t, "c", 2)
+	all := core.JoinLeases(t.Context(), c, core.JoinLeases(t.Context(), a, b))
+
+	postgres := []string{"INSERT [a 3]", "INSERT [b 1]", "INSERT [c 2]"}
+	mysql := []string{
+		"INSERT [a]", "INSERT [b]", "INSERT [c]", // all the rows are locked before a read fixes the snapshot
+		"SELECT [a]", "UPDATE [3 a 3 0]", "SELECT [b]", "UPDATE [1 b 1 0]", "SELECT [c]", "UPDATE [2 c 2 0]",
+	}
+	for name, statements := range map[string][]string{"Postgres": postgres, "Pgx": postgres, "MySQL": mysql} {
+		for _, holder := range []fence.Holder{all, job{all}} {
+			s := newServer()
+			want.NoError(t, s.present(t, functions[name], "fences", holder))
+
+			var got []string
+			for _, statement := range s.statements {
+				got = append(got, fmt.Sprint(strings.Fields(statement.text)[0], " ", statement.args))
+			}
+			want.Equal(t, "the statements of "+name, got, statements)
+		}
+	}
+}
+
+func TestEveryFailedStatementRollsBack(t *testing.T) {
+	both := core.JoinLeases(t.Context(), lockMutex(t, "a", 1), lockMutex(t, "b", 2))
+	for name, statements := range map[string]int{"Postgres": 2, "Pgx": 2, "MySQL": 6} {
+		for n := 1; n <= statements; n++ {
+			s := newServer()
+			s.failAt, s.err = n, errors.New("deadlock")
+
+			err := s.present(t, functions[name], "fences", both)
+			want.ErrorIs(t, err, s.err)
+			want.ErrorIsNot(t, err, fence.ErrStaleToken)
+			want.Equal(t, "rolled back", s.rolledBack, true)
+			want.Equal(t, "statements", len(s.statements), n)
+		}
+	}
+}
+
+func TestInvalidHolderIsRefusedBeforeAnyStatement(t *testing.T) {
+	mutex := lockMutex(t, "a", 1)
+	reader := lock(t, func(locks *redlatch.Provider) redlatch.Locker { return locks.RWMutex("r").RLocker() }, 0)
+	permit := lock(t, func(locks *redlatch.Provider) redlatch.Locker { return locks.Semaphore("s", 2).Locker() }, 7, 0)
+
+	for _, test := range []struct {
+		holder fence.Holder
+		want   string
+	}{
+		{nil, "the holder is nil"},
+		{(*redlatch.Lease)(nil), "the lease is nil"},
+		{&redlatch.Lease{}, "the lease is nil"},
+		{job{}, "the lease is nil"},
+		{fence.Token("a", 0), `the token of "a" is 0`},
+		{fence.Token("a", -1), `the token of "a" is -1`},
+		{reader, `the token of "r" is 0`},
+		{permit, `a permit of "s"`},
+		{job{permit}, `a permit of "s"`},
+		{core.JoinLeases(t.Context(), mutex, reader), `the token of "r" is 0`},
+		{core.JoinLeases(t.Context(), mutex, permit), `a permit of "s"`},
+	} {
+		for _, f := range functions {
+			s := newServer()
+			err := s.present(t, f, "fences", test.holder)
+			want.ErrorIs(t, err, redlatch.ErrInvalid)
+			want.ErrorContains(t, err, test.want)
+			want.Equal(t, "statements", len(s.statements), 0)
+		}
+	}
+}
+
+func TestInvalidTableIsRefusedBeforeAnyStatement(t *testing.T) {
+	for _, table := range []string{"", "fences\n", "fences; DROP TABLE accounts", `"fences"`, "a.b.c", "1e1", "%s"} {
+		for _, f := range functions {
+			s := newServer()
+			err := s.present(t, f, table, holder)
+			want.ErrorIs(t, err, redlatch.ErrInvalid)
+			want.ErrorContains(t, err, fmt.Sprintf("%q", table))
+			want.Equal(t, "statements", len(s.statements), 0)
+		}
+	}
+}
+
+// A stateError has its SQLSTATE only in a method.
+type stateError string
+
+func (e stateError) Error() string    { return "pq: failed" }
+func (e stateError) SQLState() string { return string(e) }
+
+func TestErrorForAMissingTableSaysHowToCreateIt(t *testing.T) {
+	const postgres, mysql = "CREATE TABLE app.locks (name text", "CREATE TABLE app.locks (name varbinary"
+	for _, test := range []struct {
+		function string
+		err      error
+		want     string
+	}{
+		{"Pgx", errors.New(`ERROR: relation "app.locks" does not exist (SQLSTATE 42P01)`), postgres},
+		{"Postgres", stateError("42P01"), postgres},
+		{"MySQL", errors.New("Error 1146 (42S02): Table 'app.locks' doesn't exist"), mysql},
+		{"Postgres", stateError("40001"), ""},
+		{"MySQL", errors.New("Error 1213 (40001): Deadlock found"), ""},
+	} {
+		s := newServer()
+		s.failAt, s.err = 1, test.err
+
+		err := s.present(t, functions[test.function], "app.locks", holder)
+		want.ErrorIs(t, err, test.err)
+		want.ErrorContains(t, err, test.want)
+		want.Equal(t, fmt.Sprintf("%q has advice", err), strings.Contains(err.Error(), "CREATE"), test.want != "")
+	}
+}
+
+// A pool would commit the token at once, and so not keep other holders out of the transaction.
+func TestPoolIsNotATx(t *testing.T) {
+	for _, pool := range []any{&sql.DB{}, &sql.Conn{}} {
+		if _, ok := pool.(fence.Tx); ok {
+			t.Errorf("%T passes for a transaction", pool)
+		}
+	}
+}
