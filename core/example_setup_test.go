@@ -2,7 +2,6 @@ package core_test
 
 import (
 	"context"
-	"database/sql"
 
 	"github.com/redlatch/redlatch"
 )
@@ -11,7 +10,6 @@ import (
 // so that pkg.go.dev does not offer to run the examples that use them.
 var (
 	locks *redlatch.Provider
-	db    *sql.DB
 
 	writeReport func(context.Context) error
 )

@@ -2,7 +2,6 @@ package core_test
 
 import (
 	"context"
-	"database/sql"
 	"errors"
 	"log"
 	"time"
@@ -25,49 +24,6 @@ func ExampleLease() {
 	}()
 
 	if err := writeReport(lease.Bind(ctx)); err != nil {
-		log.Print(err)
-	}
-}
-
-// A holder may be paused until after its lease has ended. So each holder presents its token before it reads, and
-// the database, here PostgreSQL, rejects lower ones from then on.
-//
-//	CREATE TABLE fences (name text PRIMARY KEY, token bigint NOT NULL)
-func ExampleLease_Token() {
-	ctx, report := context.Background(), locks.Mutex("report")
-	err := redlatch.DoWithLease(ctx, report, func(ctx context.Context, lease *core.Lease) error {
-		if lease.Token() <= 0 { // a mutex always has a token, but a read lock or LockAll does not
-			return errors.New("the lease has no fencing token")
-		}
-		tx, err := db.BeginTx(ctx, nil)
-		if err != nil {
-			return err
-		}
-		defer tx.Rollback()
-
-		// This returns no row if a higher token is stored. Otherwise it makes other holders wait for the commit.
-		err = tx.QueryRowContext(ctx, `
-			INSERT INTO fences (name, token) VALUES ($1, $2)
-			ON CONFLICT (name) DO UPDATE SET token = $2 WHERE fences.token <= $2
-			RETURNING token`, lease.Name(), lease.Token()).Scan(new(int64))
-		if errors.Is(err, sql.ErrNoRows) {
-			return errors.New("a later holder has already presented its token")
-		}
-		if err != nil {
-			return err
-		}
-
-		var body string
-		if err := tx.QueryRowContext(ctx, "SELECT body FROM reports WHERE name = 'daily'").Scan(&body); err != nil {
-			return err
-		}
-		body += "all is well\n"
-		if _, err := tx.ExecContext(ctx, "UPDATE reports SET body = $1 WHERE name = 'daily'", body); err != nil {
-			return err
-		}
-		return tx.Commit()
-	})
-	if err != nil {
 		log.Print(err)
 	}
 }

@@ -11,11 +11,11 @@ import (
 	"testing"
 
 	_ "github.com/go-sql-driver/mysql"
-	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
 	"github.com/redis/go-redis/v9"
 
 	"github.com/redlatch/redlatch/examples/fences"
+	"github.com/redlatch/redlatch/fence"
 	"github.com/redlatch/redlatch/redlatchtest"
 )
 
@@ -23,7 +23,7 @@ import (
 func testFence(t *testing.T, write func(body string, token int64) error, read func(body *string) error) {
 	for _, token := range []int64{0, -1} { // the fence is still empty, so these are not stale
 		err := write("unfenced", token)
-		if !errors.Is(err, fences.ErrNoToken) || errors.Is(err, fences.ErrStaleToken) {
+		if !errors.Is(err, fences.ErrNoToken) || errors.Is(err, fence.ErrStaleToken) {
 			t.Errorf("a write with the token %d returned %v, want ErrNoToken", token, err)
 		}
 	}
@@ -47,7 +47,7 @@ func testFence(t *testing.T, write func(body string, token int64) error, read fu
 		lease.Release(t.Context())
 	}
 
-	if err := write("delayed", tokens[0]); !errors.Is(err, fences.ErrStaleToken) {
+	if err := write("delayed", tokens[0]); !errors.Is(err, fence.ErrStaleToken) {
 		t.Errorf("the delayed write returned %v, want ErrStaleToken", err)
 	}
 	var body string
@@ -104,63 +104,6 @@ func startRedis(t *testing.T) *redis.Client {
 	return client
 }
 
-func TestPostgresRejectsDelayedWrite(t *testing.T) {
-	t.Parallel()
-	ctx, db := t.Context(), startPostgres(t)
-	_, err := db.Exec(ctx, `
-		CREATE TABLE fences (name text PRIMARY KEY, token bigint NOT NULL);
-		CREATE TABLE notes (id serial, body text)`)
-	check(t, err)
-
-	testFence(t, func(body string, token int64) error {
-		return pgx.BeginFunc(ctx, db, func(tx pgx.Tx) error {
-			if err := fences.FencePostgres(ctx, tx, "report", token); err != nil {
-				return err
-			}
-			_, err := tx.Exec(ctx, "INSERT INTO notes (body) VALUES ($1)", body)
-			return err
-		})
-	}, func(body *string) error {
-		return db.QueryRow(ctx, "SELECT body FROM notes ORDER BY id DESC").Scan(body)
-	})
-}
-
-func TestMySQLRejectsDelayedWrite(t *testing.T) {
-	t.Parallel()
-	ctx, connect := t.Context(), startMariaDB(t)
-
-	// This setting changes how MySQL counts affected rows.
-	for _, setting := range []string{"clientFoundRows=false", "clientFoundRows=true"} {
-		db := connect(setting)
-		_, err := db.ExecContext(ctx, `
-			DROP TABLE IF EXISTS fences, notes;
-			CREATE TABLE fences (name varbinary(200) PRIMARY KEY, token bigint NOT NULL, uses bigint NOT NULL);
-			CREATE TABLE notes (id serial, body text)`)
-		if err != nil {
-			t.Fatal(err)
-		}
-
-		write := func(body string, token int64) error {
-			tx, err := db.BeginTx(ctx, nil)
-			if err != nil {
-				return err
-			}
-			defer tx.Rollback()
-			if err := fences.FenceMySQL(ctx, tx, "report", token); err != nil {
-				return err
-			}
-			if _, err := tx.ExecContext(ctx, "INSERT INTO notes (body) VALUES (?)", body); err != nil {
-				return err
-			}
-			return tx.Commit()
-		}
-		read := func(body *string) error {
-			return db.QueryRowContext(ctx, "SELECT body FROM notes ORDER BY id DESC").Scan(body)
-		}
-		t.Run(setting, func(t *testing.T) { testFence(t, write, read) })
-	}
-}
-
 func TestRedisRejectsDelayedWrite(t *testing.T) {
 	t.Parallel()
 	ctx, client := t.Context(), startRedis(t)
@@ -174,7 +117,7 @@ func TestRedisRejectsDelayedWrite(t *testing.T) {
 	for _, read := range []struct {
 		token int64
 		want  error
-	}{{0, fences.ErrNoToken}, {2, nil}, {2, nil}, {1, fences.ErrStaleToken}} {
+	}{{0, fences.ErrNoToken}, {2, nil}, {2, nil}, {1, fence.ErrStaleToken}} {
 		if _, err := fences.LoadRedis(ctx, client, "draft", read.token); !errors.Is(err, read.want) {
 			t.Errorf("a read with the token %d returned %v, want %v", read.token, err, read.want)
 		}

@@ -1,22 +1,22 @@
 package fences
 
 import (
-	"cmp"
 	"context"
 	"fmt"
-	"slices"
 	"time"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/redlatch/redlatch"
+	"github.com/redlatch/redlatch/fence"
 )
 
 // Deposit reads an account's balance, adds to it, and writes it back. It may have committed even if it returns an
 // error, for example if ctx ends or the lock is lost during the commit. If the error wraps [redlatch.ErrNotRun],
 // nothing was committed.
 //
+//	CREATE TABLE fences (name text PRIMARY KEY, token bigint NOT NULL)
 //	CREATE TABLE accounts (id bigint PRIMARY KEY, balance bigint NOT NULL CHECK (balance >= 0))
 func Deposit(ctx context.Context, locks *redlatch.Provider, db *pgxpool.Pool, id, amount int64) error {
 	if amount <= 0 {
@@ -26,7 +26,7 @@ func Deposit(ctx context.Context, locks *redlatch.Provider, db *pgxpool.Pool, id
 	account := redlatch.Within(locks.Mutex(fmt.Sprintf("account/%d", id)), 5*time.Second)
 	return redlatch.DoWithLease(ctx, account, func(ctx context.Context, lease *redlatch.Lease) error {
 		return pgx.BeginFunc(ctx, db, func(tx pgx.Tx) error { // commits before the lock is released
-			if err := FencePostgres(ctx, tx, lease.Name(), lease.Token()); err != nil { // before any read
+			if err := fence.Pgx(ctx, tx, "fences", lease); err != nil { // before any read
 				return err
 			}
 
@@ -60,16 +60,10 @@ func Transfer(ctx context.Context, locks *redlatch.Provider, db *pgxpool.Pool, f
 		return fmt.Errorf("transfer from %d to %d: %w: %w", from, to, redlatch.ErrNotRun, err)
 	}
 
-	// Each fence locks a row. Taking them in the order of the names avoids a deadlock with a former holder.
-	leases := both.Members()
-	slices.SortFunc(leases, func(a, b *redlatch.Lease) int { return cmp.Compare(a.Name(), b.Name()) })
-
 	return both.Run(ctx, func(ctx context.Context) error {
 		return pgx.BeginFunc(ctx, db, func(tx pgx.Tx) error { // changes both rows or neither
-			for _, lease := range leases {
-				if err := FencePostgres(ctx, tx, lease.Name(), lease.Token()); err != nil { // before any read
-					return err
-				}
+			if err := fence.Pgx(ctx, tx, "fences", both); err != nil { // before any read
+				return err
 			}
 
 			const read = "SELECT balance FROM accounts WHERE id = $1"
@@ -92,34 +86,4 @@ func Transfer(ctx context.Context, locks *redlatch.Provider, db *pgxpool.Pool, f
 			return err
 		})
 	})
-}
-
-// FencePostgres protects a whole transaction, whichever tables it reads and writes. Call it first, and roll back if
-// it fails. At REPEATABLE READ and above, it can also fail with a serialization error (SQLSTATE 40001); then start the
-// transaction again, under the same lease. With another client, such as GORM, run the same statement in its
-// transaction, and make the same two checks.
-//
-// It locks the fence's row, so a later holder waits until the transaction has ended, even if this process is paused.
-// The server ends such a transaction after idle_in_transaction_session_timeout, or tcp_user_timeout if it is sending a
-// large result. Both are off by default.
-//
-// Services that use equal lock names for different data need a table each, or they refuse each other's tokens; do not
-// put the KeyPrefix in lockName instead, because a change of prefix would then bypass the stored tokens.
-//
-//	CREATE TABLE fences (name text PRIMARY KEY, token bigint NOT NULL)
-func FencePostgres(ctx context.Context, tx pgx.Tx, lockName string, token int64) error {
-	if err := checkToken(token); err != nil {
-		return err
-	}
-
-	tag, err := tx.Exec(ctx, `
-		INSERT INTO fences (name, token) VALUES ($1, $2)
-		ON CONFLICT (name) DO UPDATE SET token = excluded.token
-		WHERE fences.token <= excluded.token`, lockName, token)
-
-	// To the database, a condition that matches no row is not an error.
-	if err == nil && tag.RowsAffected() == 0 {
-		return ErrStaleToken
-	}
-	return err
 }

@@ -3,9 +3,15 @@ package fences
 import (
 	"context"
 	"errors"
+	"fmt"
 
 	"github.com/redis/go-redis/v9"
+
+	"github.com/redlatch/redlatch/fence"
 )
+
+// ErrNoToken means that the token is not positive, which is a bug in the program. Nothing was changed.
+var ErrNoToken = errors.New("no fencing token")
 
 var loadScript = redis.NewScript(`
 	local token = ARGV[1]
@@ -22,7 +28,7 @@ func LoadRedis(ctx context.Context, client redis.Scripter, key string, token int
 
 	value, err := loadScript.Run(ctx, client, []string{key}, token).Text()
 	if errors.Is(err, redis.Nil) { // the script returned false
-		return "", ErrStaleToken
+		return "", fence.ErrStaleToken
 	}
 	return value, err
 }
@@ -39,7 +45,8 @@ var saveScript = redis.NewScript(`
 // first, under the same lease.
 //
 // go-redis resends a request that gets no reply. So the value may have been saved even if the error is
-// [ErrStaleToken], and a delayed duplicate can undo a later save with the same token. Take a new lease for each update.
+// [fence.ErrStaleToken], and a delayed duplicate can undo a later save with the same token. Take a new lease for each
+// update.
 func SaveRedis(ctx context.Context, client redis.Scripter, key, value string, token int64) error {
 	if err := checkToken(token); err != nil {
 		return err
@@ -47,7 +54,15 @@ func SaveRedis(ctx context.Context, client redis.Scripter, key, value string, to
 
 	saved, err := saveScript.Run(ctx, client, []string{key}, value, token).Bool()
 	if err == nil && !saved {
-		return ErrStaleToken
+		return fence.ErrStaleToken
 	}
 	return err
+}
+
+// checkToken rejects the 0 of a lease without a token. If every writer sent that, none would ever be stale.
+func checkToken(token int64) error {
+	if token <= 0 {
+		return fmt.Errorf("%w: got %d; readers have none, and those of LockAll are in its Members", ErrNoToken, token)
+	}
+	return nil
 }

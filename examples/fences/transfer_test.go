@@ -18,6 +18,7 @@ import (
 
 	"github.com/redlatch/redlatch"
 	"github.com/redlatch/redlatch/examples/fences"
+	"github.com/redlatch/redlatch/fence"
 	"github.com/redlatch/redlatch/redlatchtest"
 )
 
@@ -46,7 +47,7 @@ func TestTransferIsRejectedAfterALaterHoldersDeposit(t *testing.T) {
 		check(t, fences.Deposit(t.Context(), redlatchtest.New(t, nil, node), db, grace, 1))
 	})
 	err := fences.Transfer(t.Context(), newUnawareProvider(t, node), paused, ada, grace, 10)
-	if !errors.Is(err, fences.ErrStaleToken) {
+	if !errors.Is(err, fence.ErrStaleToken) {
 		t.Errorf("got %v, want ErrStaleToken", err)
 	}
 	wantBalances(t, db, 100, 101)

@@ -16,6 +16,7 @@ import (
 
 	"github.com/redlatch/redlatch"
 	"github.com/redlatch/redlatch/examples/fences"
+	"github.com/redlatch/redlatch/fence"
 	"github.com/redlatch/redlatch/redlatchtest"
 )
 
@@ -32,10 +33,9 @@ type store struct {
 // make the successor's read wait for it.
 func TestNoAcceptedUpdateIsLost(t *testing.T) {
 	stores := map[string]func(*testing.T) store{
-		"PostgreSQL": func(t *testing.T) store { return postgresStore(t, fences.Deposit) },
-		"README":     func(t *testing.T) store { return postgresStore(t, depositAsInReadme) },
-		"MariaDB":    mariaDBStore,
-		"Redis":      redisStore,
+		"Deposit": func(t *testing.T) store { return postgresStore(t, fences.Deposit) },
+		"README":  func(t *testing.T) store { return postgresStore(t, depositAsInReadme) },
+		"Redis":   redisStore,
 	}
 	for name, newStore := range stores {
 		t.Run(name, func(t *testing.T) {
@@ -47,11 +47,29 @@ func TestNoAcceptedUpdateIsLost(t *testing.T) {
 	}
 }
 
+const formerAmount, successorAmount = 1, 10
+
 func testOverlappingDeposits(t *testing.T, s store, formerReadsFirst bool) {
-	const formerAmount, successorAmount = 1, 10
 	before, err := s.balance()
 	check(t, err)
 
+	accepted := overlapDeposits(t, s, formerReadsFirst)
+	if accepted && !formerReadsFirst {
+		t.Error("the former holder's token was accepted after its successor's read")
+	}
+
+	want := before + successorAmount
+	if accepted {
+		want += formerAmount
+	}
+	if got, err := s.balance(); err != nil || got != want {
+		t.Errorf("the balance is %d, %v; want %d (former holder accepted: %t)", got, err, want, accepted)
+	}
+}
+
+// overlapDeposits has a former holder and its successor make a deposit each. It reports whether the store has accepted
+// the former holder's token.
+func overlapDeposits(t *testing.T, s store, formerReadsFirst bool) (accepted bool) {
 	node := &redlatchtest.Node{}
 	former := startHolder(t, s, node, formerAmount)
 	node.Restart() // the former holder loses the lock
@@ -72,19 +90,7 @@ func testOverlappingDeposits(t *testing.T, s store, formerReadsFirst bool) {
 	if !errors.Is(formerErr, redlatch.ErrLost) {
 		t.Fatalf("the former holder got %v, want ErrLost", formerErr)
 	}
-
-	accepted := !errors.Is(formerErr, fences.ErrStaleToken)
-	if accepted && !formerReadsFirst {
-		t.Error("the former holder's token was accepted after its successor's read")
-	}
-
-	want := before + successorAmount
-	if accepted {
-		want += formerAmount
-	}
-	if got, err := s.balance(); err != nil || got != want {
-		t.Errorf("the balance is %d, %v; want %d, since the former holder got: %v", got, err, want, formerErr)
-	}
+	return !errors.Is(formerErr, fence.ErrStaleToken)
 }
 
 // A holder makes a deposit one step at a time.
@@ -153,7 +159,7 @@ func depositAsInReadme(ctx context.Context, locks *redlatch.Provider, db *pgxpoo
 	account := redlatch.Within(locks.Mutex("account/7"), 5*time.Second)
 	return redlatch.DoWithLease(ctx, account, func(ctx context.Context, lease *redlatch.Lease) error {
 		return pgx.BeginFunc(ctx, db, func(tx pgx.Tx) error { // commits before the lock is released
-			if err := fences.FencePostgres(ctx, tx, lease.Name(), lease.Token()); err != nil { // before any read
+			if err := fence.Pgx(ctx, tx, "fences", lease); err != nil { // before any read
 				return err
 			}
 			return update(ctx, tx) // reads and writes through tx
@@ -216,59 +222,16 @@ func (pause pausingTracer) TraceQueryEnd(_ context.Context, _ *pgx.Conn, query p
 	}
 }
 
-func mariaDBStore(t *testing.T) store {
-	ctx, db := t.Context(), startMariaDB(t)("")
-	_, err := db.ExecContext(ctx, `
-		CREATE TABLE fences (name varbinary(200) PRIMARY KEY, token bigint NOT NULL, uses bigint NOT NULL);
-		CREATE TABLE accounts (balance bigint NOT NULL);
-		INSERT INTO accounts VALUES (0)`)
-	check(t, err)
-
-	return store{
-		deposit: func(ctx context.Context, locks *redlatch.Provider, amount int64, pause func()) error {
-			return withToken(ctx, locks, func(ctx context.Context, token int64) error {
-				pause()
-				tx, err := db.BeginTx(ctx, nil)
-				if err != nil {
-					return err
-				}
-				defer tx.Rollback()
-				if err := fences.FenceMySQL(ctx, tx, "account", token); err != nil {
-					return err
-				}
-				var balance int64
-				if err := tx.QueryRowContext(ctx, "SELECT balance FROM accounts").Scan(&balance); err != nil {
-					return err
-				}
-
-				pause()
-				if _, err := tx.ExecContext(ctx, "UPDATE accounts SET balance = ?", balance+amount); err != nil {
-					return err
-				}
-				return tx.Commit()
-			})
-		},
-		balance: func() (balance int64, err error) {
-			err = db.QueryRowContext(ctx, "SELECT balance FROM accounts").Scan(&balance)
-			return balance, err
-		},
-		hasWaiter: func() (found bool, err error) {
-			err = db.QueryRowContext(ctx, `SELECT variable_value > 0 FROM information_schema.global_status
-				WHERE variable_name = 'Innodb_row_lock_current_waits'`).Scan(&found)
-			return found, err
-		},
-	}
-}
-
 func redisStore(t *testing.T) store {
 	client := startRedis(t)
 	parse := func(value string) (int64, error) { return strconv.ParseInt(cmp.Or(value, "0"), 10, 64) }
 
 	return store{
 		deposit: func(ctx context.Context, locks *redlatch.Provider, amount int64, pause func()) error {
-			return withToken(ctx, locks, func(ctx context.Context, token int64) error {
+			account := locks.Mutex("account")
+			return redlatch.DoWithLease(ctx, account, func(ctx context.Context, lease *redlatch.Lease) error {
 				pause()
-				value, err := fences.LoadRedis(ctx, client, "balance", token)
+				value, err := fences.LoadRedis(ctx, client, "balance", lease.Token())
 				if err != nil {
 					return err
 				}
@@ -278,17 +241,10 @@ func redisStore(t *testing.T) store {
 				}
 
 				pause()
-				return fences.SaveRedis(ctx, client, "balance", strconv.FormatInt(balance+amount, 10), token)
+				return fences.SaveRedis(ctx, client, "balance", strconv.FormatInt(balance+amount, 10), lease.Token())
 			})
 		},
 		balance:   func() (int64, error) { return parse(client.HGet(t.Context(), "balance", "value").Val()) },
 		hasWaiter: func() (bool, error) { return false, nil },
 	}
-}
-
-// withToken calls update under the account's lock.
-func withToken(ctx context.Context, locks *redlatch.Provider, update func(context.Context, int64) error) error {
-	return redlatch.DoWithLease(ctx, locks.Mutex("account"), func(ctx context.Context, lease *redlatch.Lease) error {
-		return update(ctx, lease.Token())
-	})
 }

@@ -27,9 +27,9 @@ func TestReadmeCodeRuns(t *testing.T) {
 	for i, source := range goBlocks(t, "README.md") {
 		t.Run(fmt.Sprint(i+1), func(t *testing.T) {
 			t.Parallel()
-			if strings.Contains(source, "FencePostgres") {
-				unqualify := strings.NewReplacer("\t", "", "fences.", "").Replace
-				if !strings.Contains(unqualify(readPackage(t, "examples/fences")), unqualify(source)) {
+			if strings.Contains(source, "fence.Pgx") {
+				unindent := strings.NewReplacer("\t", "").Replace
+				if !strings.Contains(unindent(readPackage(t, "examples/fences")), unindent(source)) {
 					t.Errorf("README.md shows code that is not in examples/fences:\n%s", source)
 				}
 				return
