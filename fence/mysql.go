@@ -26,15 +26,15 @@ var (
 	errNoPrimaryKey = errors.New("the table has several rows for this lock; its primary key must be the column name")
 )
 
-// MySQL is [Postgres] for MySQL and MariaDB. A lock's name may have up to 200 bytes. This table and those with your
-// data must use InnoDB; with MyISAM, updates are lost without an error.
+// MySQL is [Postgres] for MySQL and MariaDB. A lock's name may have up to 200 bytes. The table must use InnoDB; with
+// MyISAM, updates are lost without an error.
 //
 //	CREATE TABLE fences (name varbinary(200) PRIMARY KEY, token bigint NOT NULL, uses bigint NOT NULL) ENGINE=InnoDB
 //
 // At the default isolation level, a transaction's first read fixes the snapshot that all its later reads see. This
-// function reads, so take all your locks before you call it. It fails if an earlier read, or an earlier call, has fixed
-// a snapshot that misses a commit under the lock. After that error or a deadlock, start the transaction again, under
-// the same lease.
+// function reads, so wait for any other lock before you call it. It fails if an earlier read, or an earlier call, has
+// fixed a snapshot that misses a commit under the lock. After that error or a deadlock, start the transaction again,
+// under the same lease.
 //
 // To end the transaction of a paused holder, set idle_transaction_timeout in MariaDB. MySQL has only wait_timeout,
 // which also closes a pool's idle connections.

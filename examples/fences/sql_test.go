@@ -35,11 +35,11 @@ func (c client) depositOne(t *testing.T, token int64) error {
 func TestEachClientIsFenced(t *testing.T) {
 	t.Parallel()
 	tests := map[string]func(*testing.T, *database, client){
-		"a late commit is not overwritten":     testLateCommit,
-		"without a fence it is overwritten":    testLateCommitWithoutAFence,
-		"a late transaction is refused":        testLateTransaction,
-		"an ignored refusal cannot commit":     testIgnoredRefusal,
-		"a missing table's error has the cure": testMissingTable,
+		"a late commit is not overwritten":  testLateCommit,
+		"without a fence it is overwritten": testLateCommitWithoutAFence,
+		"a late transaction is refused":     testLateTransaction,
+		"an ignored refusal cannot commit":  testIgnoredRefusal,
+		"a missing table is explained":      testMissingTable,
 	}
 
 	for server, start := range map[string]func(*testing.T) *database{"PostgreSQL": newPostgres, "MariaDB": newMariaDB} {
