@@ -82,7 +82,10 @@ func startMariaDB(t *testing.T) (connect func(setting string) *sql.DB) {
 	data, socket := "--datadir="+filepath.Join(box.dir, "data"), filepath.Join(box.dir, "socket")
 	tmp := "--tmpdir=" + box.dir // a starting server deletes the temporary tables that it finds, even another's
 	box.run("mariadb-install-db", "--no-defaults", data, tmp, "--auth-root-authentication-method=normal")
-	box.start("mariadbd", "--no-defaults", data, tmp, "--socket="+socket, "--skip-networking")
+
+	// With this setting, which newer versions turn on, the server itself would stop the control's lost update.
+	const asInMySQL = "--loose-innodb-snapshot-isolation=OFF"
+	box.start("mariadbd", "--no-defaults", data, tmp, "--socket="+socket, "--skip-networking", asInMySQL)
 
 	return func(setting string) *sql.DB {
 		db, err := sql.Open("mysql", "root@unix("+socket+")/test?multiStatements=true&"+setting)
