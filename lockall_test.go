@@ -50,6 +50,29 @@ func TestLockAllTakesFreeLocksInOneRoundTrip(t *testing.T) {
 	})
 }
 
+func TestWrappersDecideWhetherLockAllTriesItsLocksAtOnce(t *testing.T) {
+	atOnce, oneAtATime := []int{0, 0, 0}, []int{0, 10, 20}
+	for name, tt := range map[string]struct {
+		wrap     func(redlatch.Locker) redlatch.Locker
+		attempts []int
+	}{
+		"a short wait":   {func(l redlatch.Locker) redlatch.Locker { return redlatch.Within(l, 100*ms) }, atOnce},
+		"no wait":        {func(l redlatch.Locker) redlatch.Locker { return redlatch.Within(l, 0) }, oneAtATime},
+		"a maximum hold": {func(l redlatch.Locker) redlatch.Locker { return redlatch.HoldAtMost(l, time.Hour) }, atOnce},
+	} {
+		fake.Subtest(t, name, func(t *testing.T) {
+			node := fake.NewNode()
+			node.On("acquire", fake.After(10*ms, fake.Grant(7)))
+			locks := newProvider(t, node)
+
+			b := redlatch.WaitForReady(tt.wrap(locks.Mutex("b"))) // LockAll must look through the outer wrapper
+			_, err := redlatch.LockAll(t.Context(), locks.Mutex("a"), b, locks.Mutex("c"))
+			want.NoError(t, err)
+			want.Equal(t, "attempts", node.Millis("acquire"), tt.attempts)
+		})
+	}
+}
+
 func TestLockAllTellsKindsOfLockApart(t *testing.T) {
 	fake.Run(t, func(t *testing.T) {
 		node := fake.NewNode()
@@ -234,6 +257,7 @@ func TestLockAllDetectsDeadlockBeforeAcquiring(t *testing.T) {
 		ctx := fake.Lock(t, b).Context()
 
 		want.ErrorIs(t, fake.Go(ctx, lockAll(a, b)).Err(), redlatch.ErrDeadlock)
+		want.ErrorIs(t, fake.Go(ctx, lockAll(a, redlatch.Within(b, time.Second))).Err(), redlatch.ErrDeadlock)
 		want.Equal(t, "attempts", node.Count("acquire"), 1)
 		want.ErrorIs(t, fake.Go(ctx, lockAll(a, redlatch.Within(b, 0))).Err(), redlatch.ErrNotAcquired)
 		want.ErrorIs(t, fake.Go(ctx, lockAll(a, redlatch.Within(b, -1))).Err(), redlatch.ErrNotAcquired)

@@ -45,6 +45,7 @@ func TestEmptyEntryAmongTheNodesIsRefused(t *testing.T) {
 	for _, list := range []string{"," + a, " ," + a, a + ",," + b, a + ", ," + b, a + ",", a + ",\n", ",,"} {
 		sh.withNodes(list).run(`redlatch run -n job -- true`).expect(64, "REDLATCH_NODES has an empty entry")
 	}
+	sh.withNodes(",,").run(`redlatch run --node $1 -n job -- true`, a).expect(0) // the flag overrides the variable
 }
 
 func TestThereIsNoDefaultNode(t *testing.T) {

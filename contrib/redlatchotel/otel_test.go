@@ -145,10 +145,31 @@ func TestMetricsKeepOnlyTheFirstHundredNames(t *testing.T) {
 		for i := range 150 {
 			f.holdFor(fmt.Sprint("order:", i), time.Minute)
 		}
-		f.wantMetrics("held{exclusive,order:99,mutex} 1", "held{exclusive,other,mutex} 50")
+		f.holdFor("/unnamed", time.Minute) // LockName returns ""
+		f.wantMetrics("held{exclusive,order:99,mutex} 1", "held{exclusive,other,mutex} 50", "held{exclusive,mutex} 1")
+
+		lastName := attribute.String("lock.name", "order:149")
+		hasLastName := func(s tracetest.SpanStub) bool { return slices.Contains(s.Attributes, lastName) }
+		if !slices.ContainsFunc(f.spans.GetSpans(), hasLastName) {
+			f.Error("no span has the name order:149, but the limit applies only to metrics")
+		}
 
 		time.Sleep(2 * time.Minute)
 		f.wantMetrics("held{exclusive,order:99,mutex} 0", "held{exclusive,other,mutex} 0")
+	})
+}
+
+func TestNameIsOmittedByDefault(t *testing.T) {
+	withFixture(t, func(f *fixture) {
+		f.reader = metric.NewManualReader()
+		meters := metric.NewMeterProvider(metric.WithReader(f.reader))
+		observer, err := redlatchotel.New(&redlatchotel.Options{MeterProvider: meters})
+		if err != nil {
+			f.Fatal(err)
+		}
+
+		observer(observe.Event{Context: f.ctx, Kind: observe.Acquired, Type: "mutex", Lock: "order/1"})
+		f.wantMetrics("held{exclusive,mutex} 1")
 	})
 }
 

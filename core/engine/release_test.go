@@ -103,6 +103,20 @@ func TestFailedReleaseIsRetriedInTheBackground(t *testing.T) {
 	})
 }
 
+// Nothing else releases such a lock, which the nodes may keep for long after the lease's deadline.
+func TestFailedReleaseAfterTheDeadlineIsRetried(t *testing.T) {
+	fake.Run(t, func(t *testing.T) {
+		node := fake.NewNode()
+		node.On("release", fake.Loading, fake.OK)
+		lease := fake.Lock(t, newMutex(t, nil, node))
+		node.StepWallClock(time.Minute)
+		want.ErrorIs(t, lease.Release(t.Context()), core.ErrLost)
+
+		fake.Sleep(time.Second)
+		want.Equal(t, "releases", node.Millis("release"), []int{0, 10})
+	})
+}
+
 // The calls of the other leases fill all the batches that may be in flight, for longer than MaxNodeLag.
 func TestBacklogDropsAReleaseButNoAutomaticExtension(t *testing.T) {
 	fake.Run(t, func(t *testing.T) {
@@ -177,28 +191,58 @@ func TestReleaseDoesNotOverrunADeadlineThatSuitsAHealthyNode(t *testing.T) {
 }
 
 func TestReleaseOutlivesItsContext(t *testing.T) {
-	fake.Run(t, func(t *testing.T) {
-		var events fake.Events
-		node := fake.NewNode()
-		node.On("release", fake.After(150*ms, fake.OK))
-		lease := fake.Lock(t, newMutex(t, &core.Options{Observer: events.Observe}, node))
+	for name, tt := range map[string]struct {
+		reply   fake.Handler
+		outcome error
+	}{
+		"confirmed":    {fake.OK, nil},
+		"lock missing": {fake.Refuse, core.ErrLost},
+	} {
+		fake.Subtest(t, name, func(t *testing.T) {
+			var events fake.Events
+			node := fake.NewNode()
+			node.On("release", fake.After(150*ms, tt.reply))
+			lease := fake.Lock(t, newMutex(t, &core.Options{Observer: events.Observe}, node))
 
-		want.ErrorIs(t, lease.Release(fake.Timeout(t, 0)), context.DeadlineExceeded)
-		want.Equal(t, "time taken", fake.Now(), 100*ms)
-		fake.Sleep(time.Second)
-		want.Equal(t, "releases", node.Count("release"), 1)
-		want.Equal(t, "error of the event", events.Of(observe.Released)[0].Err, nil)
-	})
+			want.ErrorIs(t, lease.Release(fake.Timeout(t, 0)), context.DeadlineExceeded)
+			want.Equal(t, "time taken", fake.Now(), 100*ms)
+			fake.Sleep(time.Second)
+			want.Equal(t, "releases", node.Count("release"), 1)
+			want.ErrorIs(t, events.Of(observe.Released, observe.Lost)[0].Err, tt.outcome)
+		})
+	}
 }
 
-func TestReleaseReportsALossEvenIfItsContextHasEnded(t *testing.T) {
-	fake.Run(t, func(t *testing.T) {
-		node := fake.NewNode()
-		node.On("release", fake.After(100*ms, fake.OK))
-		lease := fake.Lock(t, withTTL(newMutex(t, nil, node), time.Second))
-		awaitEnd(t, lease)
-		want.ErrorIs(t, lease.Release(fake.Timeout(t, 0)), core.ErrLost)
-	})
+// The lock has a TTL of a minute, and the node takes a second to release it. A healthy node would get 100 ms.
+func TestReleaseOfALostLeaseWaitsForASlowNodeOnlyBeforeTheDeadline(t *testing.T) {
+	for name, tt := range map[string]struct {
+		cause               error
+		releasedAt, timeout time.Duration
+		takes               time.Duration
+	}{
+		"revoked":                  {core.ErrRevoked, 30 * time.Second, time.Hour, time.Second},
+		"overdue":                  {core.ErrOverdue, 30 * time.Second, time.Hour, time.Second},
+		"overdue, context ended":   {core.ErrOverdue, 30 * time.Second, 0, 100 * ms},
+		"overdue, deadline passed": {core.ErrOverdue, time.Minute, time.Hour, 100 * ms},
+		"expired":                  {core.ErrExpired, time.Minute, time.Hour, 100 * ms},
+		"expired, context ended":   {core.ErrExpired, time.Minute, 0, 100 * ms},
+	} {
+		fake.Subtest(t, name, func(t *testing.T) {
+			node := fake.NewNode()
+			node.On("release", fake.After(time.Second, fake.OK))
+			lease := fake.Lock(t, withTTL(newMutex(t, nil, node), time.Minute))
+			switch tt.cause {
+			case core.ErrRevoked:
+				node.On("check", fake.Revoked)
+			case core.ErrOverdue:
+				want.NoError(t, lease.HoldAtMost(time.Second))
+			}
+
+			fake.Sleep(tt.releasedAt)
+			want.ErrorIs(t, lease.Release(fake.Timeout(t, tt.timeout)), core.ErrLost, tt.cause)
+			want.Equal(t, "time taken", fake.Now()-tt.releasedAt, tt.takes)
+		})
+	}
 }
 
 func TestFailedAttemptIsReleasedOnlyIfItMayHaveRun(t *testing.T) {

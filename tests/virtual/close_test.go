@@ -212,6 +212,23 @@ func TestCloseLeavesAFixedTTLToExpire(t *testing.T) {
 	})
 }
 
+func TestCloseLeavesALostLeaseToItsHolder(t *testing.T) {
+	runAllKinds(t, func(w *world, k kind) {
+		p := w.newProcess()
+		lease := w.lock(k.lock(p))
+		next := w.wait(k.rival(w.newProcess()))
+
+		p.machine.Step(time.Minute) // Close is the first to notice that the deadline has passed
+		w.wantNoError(p.Close())
+		w.wantEnded(lease, redlatch.ErrLost)
+
+		time.Sleep(5 * time.Second) // the work is stopping
+		w.wantWaiting(next)
+		w.wantError(lease.Release(w.ctx), redlatch.ErrLost)
+		w.release(next.granted(fewRoundTrips))
+	})
+}
+
 func TestShutdownWaitsForLeasesAndRefusesNewOnes(t *testing.T) {
 	runAllKinds(t, func(w *world, k kind) {
 		p := w.newProcess()
