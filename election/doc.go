@@ -2,7 +2,12 @@
 // The leader is the process that holds a mutex.
 //
 //	err := election.Run(ctx, locks.Mutex("leader"), func(ctx context.Context, lease *redlatch.Lease) error {
-//		return serve(ctx, lease.Token()) // ctx ends when the leadership does
+//		err := serve(ctx, lease.Token()) // ctx ends when the leadership does
+//		if err != nil && ctx.Err() == nil {
+//			log.Print(err)
+//			time.Sleep(time.Second) // before the next leader tries
+//		}
+//		return nil // campaigns again; an error would end Run
 //	})
 //
 // A leader's context ends before the next leader is elected. A leader that ignores its context, or whose

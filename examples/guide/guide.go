@@ -7,12 +7,14 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"slices"
 	"time"
 
 	"github.com/redis/go-redis/v9"
 
 	"github.com/redlatch/redlatch"
 	"github.com/redlatch/redlatch/adapters/goredis"
+	"github.com/redlatch/redlatch/admin"
 	"github.com/redlatch/redlatch/election"
 	"github.com/redlatch/redlatch/observe"
 	"github.com/redlatch/redlatch/owned"
@@ -99,7 +101,14 @@ func endDeployment(ctx context.Context, locks *redlatch.Provider, runID string) 
 
 func runScheduler(ctx context.Context, locks *redlatch.Provider, schedule Work) error {
 	return election.Run(ctx, locks.Mutex("scheduler"), func(ctx context.Context, _ *redlatch.Lease) error {
-		return schedule(ctx)
+		if err := schedule(ctx); err != nil && ctx.Err() == nil {
+			slog.Error("the scheduler failed", "error", err)
+			select { // pauses before the next leader tries
+			case <-ctx.Done():
+			case <-time.After(time.Second):
+			}
+		}
+		return nil // steps down and campaigns again; an error would end Run
 	})
 }
 
@@ -133,6 +142,15 @@ func runOncePerTick(ctx context.Context, mutex *redlatch.Mutex, period time.Dura
 		return err
 	}
 	return lease.Run(ctx, job)
+}
+
+func isRunning(ctx context.Context, mutex *redlatch.Mutex) (bool, error) {
+	state, err := admin.Inspect(ctx, mutex)
+	if err != nil {
+		return false, err
+	}
+	// state.Held is not enough, because it stays true until the minimum hold time ends.
+	return slices.ContainsFunc(state.Holders, func(h admin.Holder) bool { return h.HasQuorum && !h.Released }), nil
 }
 
 // lockWhenIdle lets all other waiters go first, for up to a minute.

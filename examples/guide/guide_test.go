@@ -3,6 +3,7 @@ package guide
 import (
 	"context"
 	"errors"
+	"log"
 	"slices"
 	"strings"
 	"sync"
@@ -196,6 +197,84 @@ func TestStandbySchedulerTakesOver(t *testing.T) {
 		}
 		if seconds := timeConcurrently(t, candidate(a), candidate(b)); seconds != 120 {
 			t.Errorf("took %d s, want two terms of 60", seconds)
+		}
+	})
+}
+
+func TestSchedulersOutliveAFailureOfTheirDatabase(t *testing.T) {
+	// runCandidates runs five candidates for 10 s, and returns how many terms failed and how many succeeded.
+	runCandidates := func(outage time.Duration) (failed, led int32) {
+		var failures, terms atomic.Int32
+		synctest.Test(t, func(t *testing.T) {
+			ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
+			defer cancel()
+
+			node, recovery := &redlatchtest.Node{}, time.Now().Add(outage)
+			schedule := func(ctx context.Context) error {
+				if time.Now().Before(recovery) {
+					failures.Add(1)
+					time.Sleep(time.Millisecond) // so that time passes even if the candidates never pause
+					return errors.New("the database is down")
+				}
+				terms.Add(1)
+				<-ctx.Done()
+				return ctx.Err()
+			}
+
+			var candidates sync.WaitGroup
+			for range 5 {
+				locks := redlatchtest.New(t, nil, node)
+				candidates.Go(func() {
+					if err := runScheduler(ctx, locks, schedule); err != nil || ctx.Err() == nil {
+						t.Errorf("a candidate ended before its context did, or with an error: %v", err)
+					}
+				})
+			}
+			candidates.Wait()
+		})
+		return failures.Load(), terms.Load()
+	}
+
+	var logged strings.Builder
+	defer log.SetOutput(log.Writer())
+	log.SetOutput(&logged) // the default slog logger writes there
+
+	if failed, led := runCandidates(50 * time.Millisecond); failed != 1 || led != 1 {
+		t.Errorf("after a short outage, %d terms failed and %d succeeded; want one of each", failed, led)
+	}
+	if strings.Count(logged.String(), "\n") != 1 || !strings.Contains(logged.String(), "the database is down") {
+		t.Errorf("the log has %q, want only the database's error", logged.String())
+	}
+	if failed, _ := runCandidates(time.Hour); failed < 8 || failed > 10 {
+		t.Errorf("a permanent error ended %d terms in 10 s, want about one a second", failed)
+	}
+}
+
+func TestJobIsNotRunningDuringTheRestOfItsMinimumHoldTime(t *testing.T) {
+	withTwoProcesses(t, func(t *testing.T, a, b *redlatch.Provider, node *redlatchtest.Node) {
+		wantRunning := func(when string, want bool) {
+			if got, err := isRunning(t.Context(), b.Mutex("digest")); err != nil || got != want {
+				t.Errorf("%s: isRunning = %t, %v; want %t", when, got, err, want)
+			}
+		}
+
+		for _, period := range []time.Duration{10 * time.Second, 2 * time.Minute} { // holds below and above Expiry
+			wantRunning("before the job", false)
+			check(t, runOncePerTick(t.Context(), a.Mutex("digest"), period, func(context.Context) error {
+				wantRunning("during the job", true)
+				return nil
+			}))
+			wantRunning("after the job", false)
+
+			if state, err := admin.Inspect(t.Context(), b.Mutex("digest")); err != nil || !state.Held {
+				t.Errorf("Inspect = %+v, %v; want a lock that is still held", state, err)
+			}
+			time.Sleep(period)
+		}
+
+		node.Fail(nil)
+		if _, err := isRunning(t.Context(), b.Mutex("digest")); err == nil {
+			t.Error("isRunning reported no error in an outage")
 		}
 	})
 }
