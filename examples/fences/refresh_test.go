@@ -1,0 +1,91 @@
+//go:build unix
+
+package fences_test
+
+import (
+	"context"
+	"errors"
+	"testing"
+	"time"
+
+	"github.com/jackc/pgx/v5/pgxpool"
+
+	"github.com/redlatch/redlatch"
+	"github.com/redlatch/redlatch/examples/fences"
+	"github.com/redlatch/redlatch/observe"
+	"github.com/redlatch/redlatch/redlatchtest"
+)
+
+// startWithExpiredSession starts a database in which Ada's session has expired.
+func startWithExpiredSession(t *testing.T) *pgxpool.Pool {
+	db := startPostgres(t)
+	_, err := db.Exec(t.Context(), `
+		CREATE TABLE fences (name text PRIMARY KEY, token bigint NOT NULL);
+		CREATE TABLE sessions (id bigint PRIMARY KEY, access text NOT NULL, refresh text NOT NULL,
+			expires timestamptz NOT NULL)`)
+	check(t, err)
+	_, err = db.Exec(t.Context(), "INSERT INTO sessions VALUES ($1, 'old', 'old', now())", ada)
+	check(t, err)
+	return db
+}
+
+// newSession is the reply to an exchange. Like an HTTP call, it fails if ctx has ended.
+func newSession(ctx context.Context) (fences.Session, error) {
+	return fences.Session{AccessToken: "new", RefreshToken: "new", Expires: time.Now().Add(time.Hour)}, ctx.Err()
+}
+
+func wantNewSession(t *testing.T, db *pgxpool.Pool) {
+	t.Helper()
+	var refreshToken string
+	check(t, db.QueryRow(t.Context(), "SELECT refresh FROM sessions WHERE id = $1", ada).Scan(&refreshToken))
+	if refreshToken != "new" {
+		t.Errorf("the stored refresh token is %q, want the new one", refreshToken)
+	}
+}
+
+func TestRefreshSavesTheSessionAfterItsCallerHangsUp(t *testing.T) {
+	t.Parallel()
+	db, locks := startWithExpiredSession(t), redlatchtest.New(t, nil)
+
+	ctx, hangUp := context.WithCancel(t.Context())
+	defer hangUp()
+	check(t, fences.Refresh(ctx, locks, db, ada, func(ctx context.Context, _ string) (fences.Session, error) {
+		hangUp()
+		return newSession(ctx)
+	}))
+	wantNewSession(t, db)
+}
+
+func TestRefreshExchangesOnceAlthoughItsLockIsLost(t *testing.T) {
+	t.Parallel()
+	db, node := startWithExpiredSession(t), &redlatchtest.Node{}
+
+	lost := make(chan struct{})
+	former := redlatchtest.New(t, &redlatch.Options{Observer: func(e observe.Event) {
+		if e.Kind == observe.Lost {
+			close(lost)
+		}
+	}}, node)
+	successor, successorErr := redlatchtest.New(t, nil, node), make(chan error, 1)
+	exchangeAgain := func(context.Context, string) (fences.Session, error) {
+		return fences.Session{}, errors.New("the refresh token was used twice")
+	}
+
+	err := fences.Refresh(t.Context(), former, db, ada, func(ctx context.Context, _ string) (fences.Session, error) {
+		node.Restart()
+		<-lost
+
+		go func() { successorErr <- fences.Refresh(t.Context(), successor, db, ada, exchangeAgain) }()
+		for isWaiting := false; !isWaiting && len(successorErr) == 0; {
+			var err error
+			isWaiting, err = postgresHasWaiter(t.Context(), db)
+			check(t, err)
+		}
+		return newSession(ctx)
+	})
+	if !errors.Is(err, redlatch.ErrLost) {
+		t.Errorf("the former holder got %v, want ErrLost", err)
+	}
+	check(t, <-successorErr)
+	wantNewSession(t, db)
+}
