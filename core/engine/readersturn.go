@@ -8,8 +8,9 @@ import (
 )
 
 // A process has at most tuning.MaxWaitersPerLock delegates for its readers, and a new delegate joins the nodes' queues
-// at the back. That alone would let only so many readers in between two writers. A readers' turn admits all that are
-// waiting, and no later ones, as in a phase-fair lock (Brandenburg and Anderson, 2009). It goes like this:
+// at the back. That alone would let only so many readers in between two writers. Until it expires, a readers' turn
+// admits those that were waiting when it began, and no later ones, as in a phase-fair lock (Brandenburg and Anderson,
+// 2009). It goes like this:
 //
 //  1. A delegate that has waited in the nodes' queues gets the lock while some readers have no delegate. That begins
 //     the turn, for the callers (turnEnds) and the delegates (inTurn) that the local queue has at that moment.
