@@ -3,7 +3,7 @@
 //
 //	err := election.Run(ctx, locks.Mutex("leader"), func(ctx context.Context, lease *redlatch.Lease) error {
 //		err := serve(ctx, lease.Token()) // ctx ends when the leadership does
-//		if err != nil && ctx.Err() == nil {
+//		if err != nil && !errors.Is(err, ctx.Err()) {
 //			log.Print(err)
 //			time.Sleep(time.Second) // before the next leader tries
 //		}

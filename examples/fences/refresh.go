@@ -26,7 +26,9 @@ type Session struct {
 //
 // The result is still lost if the process crashes or is paused for long, if the exchange's reply does not arrive in
 // time, or if the database fails before the commit. When the program shuts down, allow 15 s for the exchange and the
-// commit.
+// commit, which is more than docker stop does by default.
+//
+// Every other write to a session, such as a sign-in, must take the same lock and present its token.
 //
 //	CREATE TABLE sessions (id bigint PRIMARY KEY, access text NOT NULL, refresh text NOT NULL,
 //		expires timestamptz NOT NULL)

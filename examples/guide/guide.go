@@ -101,7 +101,7 @@ func endDeployment(ctx context.Context, locks *redlatch.Provider, runID string) 
 
 func runScheduler(ctx context.Context, locks *redlatch.Provider, schedule Work) error {
 	return election.Run(ctx, locks.Mutex("scheduler"), func(ctx context.Context, _ *redlatch.Lease) error {
-		if err := schedule(ctx); err != nil && ctx.Err() == nil {
+		if err := schedule(ctx); err != nil && !errors.Is(err, ctx.Err()) {
 			slog.Error("the scheduler failed", "error", err)
 			select { // pauses before the next leader tries
 			case <-ctx.Done():

@@ -38,7 +38,7 @@ const (
 	unprotected = "not protected throughout"
 )
 
-// doOutcomes has the rows of the table in docs/errors.md.
+// doOutcomes has the outcomes of Do that docs/errors.md lists.
 var doOutcomes = []struct {
 	name    string
 	setUp   func(*doCall)

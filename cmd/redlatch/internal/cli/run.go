@@ -114,7 +114,7 @@ func (a *app) runCommand() *cobra.Command {
 	flags.Var(newDuration(&j.linger, defaultLinger), "linger",
 		"how long processes that outlive the command have to finish, under the lock")
 	flags.BoolVar(&j.leaveRunning, "leave-running", false,
-		"do not terminate processes that outlive the command, unless a signal has killed it")
+		"do not terminate processes that outlive the command, unless it dies of a signal or exits as if it had")
 	flags.StringVar(&j.askSignalName, "ask-signal", "",
 		"`signal`, such as TERM, that the command gets when someone runs redlatch ask")
 
