@@ -1,11 +1,11 @@
 // Package fence makes PostgreSQL, MySQL and MariaDB refuse a holder that has lost its lock without noticing, for
 // example because its process was paused.
 //
-// Create a table once. This is the one for PostgreSQL; [MySQL] has its own.
+// Create a table once. This statement is for PostgreSQL. For MySQL and MariaDB, see the function [MySQL].
 //
 //	CREATE TABLE fences (name text PRIMARY KEY, token bigint NOT NULL)
 //
-// Then take the lock, begin a transaction, and present the lease before any other statement:
+// Then take the lock, begin a transaction, and present the lease to the database before any other statement:
 //
 //	err := redlatch.DoWithLease(ctx, mutex, func(ctx context.Context, lease *redlatch.Lease) error {
 //		return pgx.BeginFunc(ctx, db, func(tx pgx.Tx) error {
@@ -16,8 +16,12 @@
 //		})
 //	})
 //
-// With database/sql, GORM, bun and the like, call [Postgres] or [MySQL] instead; [Tx] says what to pass. The comment of
-// [Postgres] describes all three functions. They are safe for concurrent use, each call with its own transaction.
+// With database/sql, GORM, bun and the like, call [Postgres] or [MySQL] instead; [Tx] says what to pass. See [Postgres]
+// for the errors and rules, which apply to all three functions. They are safe for concurrent use, each call with its
+// own transaction.
+//
+// A fence does not make a retry safe. After ErrLost or a cancellation, the transaction may have committed all the same.
+// So record each request's ID in the transaction, and skip a request whose ID is already there.
 //
 // # The table
 //

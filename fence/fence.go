@@ -18,8 +18,8 @@ var ErrStaleToken = errors.New("stale fencing token")
 
 // A Tx is a transaction of database/sql, or of a library that is built on it.
 //
-//   - In database/sql and sqlx, pass the transaction itself. So too in ent, with its feature sql/execquery.
-//   - In GORM, pass tx.Statement.ConnPool.(fence.Tx), which panics outside a transaction.
+//   - In database/sql and sqlx, pass the transaction itself. In ent, enable sql/execquery and do the same.
+//   - In GORM, pass tx.Statement.ConnPool.(fence.Tx) inside db.Transaction. Outside a transaction, that panics.
 //   - In bun, pass tx.Tx.
 type Tx interface {
 	ExecContext(ctx context.Context, query string, args ...any) (sql.Result, error)
@@ -31,7 +31,7 @@ type Tx interface {
 var tableName = regexp.MustCompile(`^[A-Za-z_]\w*(\.[A-Za-z_]\w*)?$`)
 
 // checkArguments returns the locks that holder stands for, in the order in which their rows must be locked.
-func checkArguments(table string, holder Holder) ([]heldLock, error) {
+func checkArguments(table string, holder Holder) ([]lockToken, error) {
 	if !tableName.MatchString(table) {
 		return nil, fmt.Errorf("%w: %q is not a table's name, such as fences or app.fences", core.ErrInvalid, table)
 	}
@@ -41,7 +41,7 @@ func checkArguments(table string, holder Holder) ([]heldLock, error) {
 	}
 
 	// If a former holder locked the same rows in another order, the two transactions could deadlock.
-	slices.SortFunc(locks, func(a, b heldLock) int { return cmp.Compare(a.name, b.name) })
+	slices.SortFunc(locks, func(a, b lockToken) int { return cmp.Compare(a.name, b.name) })
 	return locks, nil
 }
 
@@ -50,7 +50,7 @@ func rollBackOnError(err error, rollback func() error) error {
 	if err == nil {
 		return nil
 	}
-	_ = rollback() // even if this fails, the client no longer lets the transaction commit
+	_ = rollback() // even if this fails, the driver refuses a later Commit
 	return fmt.Errorf("fence: %w", err)
 }
 

@@ -111,7 +111,7 @@ func TestMySQLRefusesANameThatItsColumnCannotHold(t *testing.T) {
 
 func TestMembersArePresentedInTheOrderOfTheirNames(t *testing.T) {
 	a, b, c := lockMutex(t, "a", 3), lockMutex(t, "b", 1), lockMutex(t, "c", 2)
-	all := core.JoinLeases(t.Context(), c, core.JoinLeases(t.Context(), a, b))
+	all := core.JoinLeases(t.Context(), core.JoinLeases(t.Context(), c), core.JoinLeases(t.Context(), a, b))
 
 	postgres := []string{"INSERT [a 3]", "INSERT [b 1]", "INSERT [c 2]"}
 	mysql := []string{
@@ -198,7 +198,11 @@ func (e stateError) Error() string    { return "pq: failed" }
 func (e stateError) SQLState() string { return string(e) }
 
 func TestErrorForAMissingTableSaysHowToCreateIt(t *testing.T) {
-	const postgres, mysql = "CREATE TABLE app.locks (name text", "CREATE TABLE app.locks (name varbinary"
+	const (
+		postgres = "CREATE TABLE app.locks (name text PRIMARY KEY, token bigint NOT NULL)"
+		mysql    = "CREATE TABLE app.locks (name varbinary(200) PRIMARY KEY, token bigint NOT NULL, " +
+			"uses bigint NOT NULL) ENGINE=InnoDB"
+	)
 	for _, test := range []struct {
 		function string
 		err      error

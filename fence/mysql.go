@@ -26,18 +26,18 @@ var (
 	errNoPrimaryKey = errors.New("the table has several rows for this lock; its primary key must be the column name")
 )
 
-// MySQL is [Postgres] for MySQL and MariaDB. A lock's name may have up to 200 bytes. The table must use InnoDB; with
-// MyISAM, updates are lost without an error.
+// MySQL is like [Postgres], but for MySQL and MariaDB. A lock's name may have up to 200 bytes. Create the table exactly
+// like this. With MyISAM, or a smaller type for the token, updates can be lost without an error.
 //
 //	CREATE TABLE fences (name varbinary(200) PRIMARY KEY, token bigint NOT NULL, uses bigint NOT NULL) ENGINE=InnoDB
 //
 // At the default isolation level, a transaction's first read fixes the snapshot that all its later reads see. This
-// function reads, so wait for any other lock before you call it. It fails if an earlier read, or an earlier call, has
-// fixed a snapshot that misses a commit under the lock. After that error or a deadlock, start the transaction again,
-// under the same lease.
+// function fails if that snapshot misses a commit under the lock, which can happen only if tx has read before. The
+// function itself reads, so acquire all your locks first, and present the lease of LockAll in one call. After that
+// error or a deadlock, it is safe to start the transaction again, under the same lease.
 //
-// To end the transaction of a paused holder, set idle_transaction_timeout in MariaDB. MySQL has only wait_timeout,
-// which also closes a pool's idle connections.
+// To end the transaction of a paused holder, set idle_transaction_timeout in MariaDB to the lock's Expiry, in whole
+// seconds. MySQL has only wait_timeout, which also closes a pool's idle connections.
 func MySQL(ctx context.Context, tx Tx, table string, holder Holder) error {
 	err := presentToMySQL(ctx, tx, table, holder)
 	return rollBackOnError(err, tx.Rollback)
@@ -70,7 +70,7 @@ func presentToMySQL(ctx context.Context, tx Tx, table string, holder Holder) err
 }
 
 // storeInMySQL stores the token of a lock whose row tx has locked.
-func storeInMySQL(ctx context.Context, tx Tx, table string, lock heldLock) error {
+func storeInMySQL(ctx context.Context, tx Tx, table string, lock lockToken) error {
 	storedToken, uses, err := readFromMySQL(ctx, tx, table, lock.name)
 	if err != nil {
 		return err
@@ -99,7 +99,7 @@ func readFromMySQL(ctx context.Context, tx Tx, table, name string) (token, uses 
 	}
 	defer rows.Close()
 
-	if !rows.Next() { // the row exists, so it was created after the snapshot
+	if !rows.Next() { // tx has locked the row, so the snapshot must be older than the row
 		return 0, 0, cmp.Or(rows.Err(), errOldSnapshot)
 	}
 	if err := rows.Scan(&token, &uses); err != nil {

@@ -26,7 +26,8 @@ const (
 // not let its result replace the error.
 //
 // The token counts only once tx has committed. If you read in one transaction and write in another, present it in both,
-// and commit both. Do not present it in a savepoint, whose rollback would undo the protection.
+// and commit both. Do not present it in a savepoint. Rolling that back would undo the protection, and in pgx an error
+// would roll back only the savepoint.
 //
 // The lock's row stays locked until tx ends, so end one transaction before you present the lease in the next. A holder
 // that is paused inside tx blocks its successors; set idle_in_transaction_session_timeout to the lock's Expiry.
@@ -37,13 +38,14 @@ func Postgres(ctx context.Context, tx Tx, table string, holder Holder) error {
 	return rollBackOnError(err, tx.Rollback)
 }
 
-// A PgxTx is a pgx.Tx, of version 4 or 5. The compiler infers Tag.
+// A PgxTx is a pgx.Tx, of version 4.18.2 or later. Earlier ones run statements even after a rollback.
+// The compiler infers Tag.
 type PgxTx[Tag interface{ RowsAffected() int64 }] interface {
 	Exec(ctx context.Context, query string, args ...any) (Tag, error)
 	Rollback(ctx context.Context) error
 }
 
-// Pgx is [Postgres] for a transaction of github.com/jackc/pgx.
+// Pgx is like [Postgres], but for a transaction of github.com/jackc/pgx.
 func Pgx[Tag interface{ RowsAffected() int64 }](ctx context.Context, tx PgxTx[Tag], table string, holder Holder) error {
 	exec := func(query string, args ...any) (int64, error) {
 		tag, err := tx.Exec(ctx, query, args...)

@@ -22,7 +22,7 @@ type Session struct {
 //
 // If the result of an exchange is not saved, the user is signed out. So once the exchange has begun, Refresh finishes
 // even if ctx ends or the lock is lost. The fenced transaction keeps the next holder waiting meanwhile. Refresh may
-// therefore have saved a session although it returns an error, and another call then exchanges nothing.
+// therefore have saved a session although it returns an error, but calling it again is harmless then.
 //
 // The result is still lost if the process crashes or is paused for long, if the exchange's reply does not arrive in
 // time, or if the database fails before the commit. When the program shuts down, allow 15 s for the exchange and the
@@ -43,7 +43,7 @@ func Refresh(ctx context.Context, locks *redlatch.Provider, db *pgxpool.Pool, id
 		if err != nil {
 			return err
 		}
-		defer tx.Rollback(ctx)
+		defer func() { _ = tx.Rollback(ctx) }() // does nothing after the commit
 
 		if err := fence.Pgx(ctx, tx, "fences", lease); err != nil { // before any read
 			return err
