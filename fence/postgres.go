@@ -38,8 +38,10 @@ func Postgres(ctx context.Context, tx Tx, table string, holder Holder) error {
 	return rollBackOnError(err, tx.Rollback)
 }
 
-// A PgxTx is a pgx.Tx, of version 4.18.2 or later. Earlier ones run statements even after a rollback.
-// The compiler infers Tag.
+// A PgxTx is a pgx.Tx, of version 4 or 5. The compiler infers Tag.
+//
+// Use at least version 4.18.2 or 5.0.4. Earlier ones still run your statements after a rollback, so an ignored error
+// can lose an update.
 type PgxTx[Tag interface{ RowsAffected() int64 }] interface {
 	Exec(ctx context.Context, query string, args ...any) (Tag, error)
 	Rollback(ctx context.Context) error
