@@ -19,7 +19,9 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/redlatch/redlatch"
+	"github.com/redlatch/redlatch/adapters/goredis"
 	"github.com/redlatch/redlatch/conformance/redistest"
+	"github.com/redlatch/redlatch/core"
 	"github.com/redlatch/redlatch/internal/testkit/testenv"
 )
 
@@ -375,6 +377,47 @@ func TestFailedLockOverridesCleanReports(t *testing.T) {
 	verdict := judge([]Report{{Reachable: true}}, 1, errors.New("some new problem"), nil)
 	if verdict.Mutexes != (Availability{false, "some new problem"}) || !verdict.Semaphores.Works {
 		t.Errorf("got %+v", verdict)
+	}
+}
+
+// A brokenScripter fails the scripts that include one Lua file, although the server has all their commands.
+type brokenScripter struct {
+	redlatch.Scripter
+	file string
+}
+
+func (brokenScripter) EvalSha(context.Context, string, []string, []string) (any, error) {
+	return nil, core.ErrNoScript // so that Eval sees every call
+}
+
+func (s brokenScripter) Eval(ctx context.Context, source string, keys, args []string) (any, error) {
+	if strings.Contains(source, "-- "+s.file+":") {
+		return nil, errors.New("ERR cannot run " + s.file)
+	}
+	return s.Scripter.Eval(ctx, source, keys, args)
+}
+
+func TestEachTypeOfLockIsTried(t *testing.T) {
+	servers := redistest.Start(t, 1, nil)
+	redistest.NeedReal(t, servers)
+	client := redis.NewClient(&redis.Options{Addr: servers[0].Addr()})
+	defer client.Close()
+
+	for _, file := range []string{"mutex.lua", "rwmutex.lua", "semaphore.lua"} {
+		locks, err := redlatch.New(nil, brokenScripter{goredis.New(client), file})
+		if err != nil {
+			t.Fatal(err)
+		}
+		_, verdict := Examine(t.Context(), locks, []Node{{Client: client}})
+		locks.Close()
+
+		broken, other := verdict.Mutexes, verdict.Semaphores
+		if file == "semaphore.lua" {
+			broken, other = other, broken
+		}
+		if broken.Works || !strings.Contains(broken.Reason, "cannot run "+file) || !other.Works {
+			t.Errorf("with %s broken, got %+v", file, verdict)
+		}
 	}
 }
 
