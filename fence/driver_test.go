@@ -3,6 +3,7 @@
 package fence_test
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"database/sql/driver"
@@ -22,7 +23,11 @@ type server struct {
 	failAt   int              // the number of the statement that fails with err, counting from 1
 	err      error
 
+	rowsErr     error // ends the rows of each query, if it is set
+	rollbackErr error
+
 	statements []statement
+	contexts   []context.Context // of the statements
 	rolledBack bool
 }
 
@@ -34,12 +39,13 @@ type statement struct {
 // newServer returns a server that accepts every token.
 func newServer() *server { return &server{rows: [][]driver.Value{{0, 0}}, affected: 1} }
 
-func (s *server) record(text string, args []driver.NamedValue) error {
+func (s *server) record(ctx context.Context, text string, args []driver.NamedValue) error {
 	received := statement{text: text}
 	for _, arg := range args {
 		received.args = append(received.args, arg.Value)
 	}
 	s.statements = append(s.statements, received)
+	s.contexts = append(s.contexts, ctx)
 
 	if len(s.statements) == s.failAt {
 		return s.err
@@ -47,17 +53,17 @@ func (s *server) record(text string, args []driver.NamedValue) error {
 	return nil
 }
 
-func (s *server) ExecContext(_ context.Context, text string, args []driver.NamedValue) (driver.Result, error) {
-	return driver.RowsAffected(s.affected), s.record(text, args)
+func (s *server) ExecContext(ctx context.Context, text string, args []driver.NamedValue) (driver.Result, error) {
+	return driver.RowsAffected(s.affected), s.record(ctx, text, args)
 }
 
-func (s *server) QueryContext(_ context.Context, text string, args []driver.NamedValue) (driver.Rows, error) {
-	return &rows{s.rows}, s.record(text, args)
+func (s *server) QueryContext(ctx context.Context, text string, args []driver.NamedValue) (driver.Rows, error) {
+	return &rows{s.rows, cmp.Or(s.rowsErr, io.EOF)}, s.record(ctx, text, args)
 }
 
 func (s *server) Rollback() error {
 	s.rolledBack = true
-	return nil
+	return s.rollbackErr
 }
 
 func (s *server) Connect(context.Context) (driver.Conn, error) { return s, nil }
@@ -67,14 +73,17 @@ func (s *server) Begin() (driver.Tx, error)                    { return s, nil }
 func (s *server) Commit() error                                { return nil }
 func (s *server) Close() error                                 { return nil }
 
-type rows struct{ left [][]driver.Value }
+type rows struct {
+	left [][]driver.Value
+	end  error
+}
 
 func (r *rows) Columns() []string { return []string{"token", "uses"} }
 func (r *rows) Close() error      { return nil }
 
 func (r *rows) Next(row []driver.Value) error {
 	if len(r.left) == 0 {
-		return io.EOF
+		return r.end
 	}
 	copy(row, r.left[0])
 	r.left = r.left[1:]

@@ -3,6 +3,7 @@
 package fence_test
 
 import (
+	"context"
 	"database/sql"
 	"database/sql/driver"
 	"errors"
@@ -99,6 +100,16 @@ func TestMySQLRefusesSeveralRowsForOneLock(t *testing.T) {
 	want.ErrorContains(t, s.present(t, fence.MySQL, "fences", holder), "primary key")
 }
 
+func TestMySQLReportsAnErrorAmongTheRows(t *testing.T) {
+	beforeTheRow, afterTheRow := newServer(), newServer()
+	beforeTheRow.rows = nil
+
+	for _, s := range []*server{beforeTheRow, afterTheRow} {
+		s.rowsErr = errors.New("connection reset")
+		want.ErrorIs(t, s.present(t, fence.MySQL, "fences", holder), s.rowsErr)
+	}
+}
+
 func TestMySQLRefusesANameThatItsColumnCannotHold(t *testing.T) {
 	longest := strings.Repeat("é", 100)
 	want.NoError(t, newServer().present(t, fence.MySQL, "fences", fence.Token(longest, 7)))
@@ -144,6 +155,35 @@ func TestEveryFailedStatementRollsBack(t *testing.T) {
 			want.ErrorIsNot(t, err, fence.ErrStaleToken)
 			want.Equal(t, "rolled back", s.rolledBack, true)
 			want.Equal(t, "statements", len(s.statements), n)
+		}
+	}
+}
+
+func TestFailedRollbackDoesNotHideAStaleToken(t *testing.T) {
+	for _, f := range functions {
+		s := newServer()
+		s.rows, s.affected = [][]driver.Value{{8, 1}}, 0
+		s.rollbackErr = errors.New("connection reset")
+		want.ErrorIs(t, s.present(t, f, "fences", holder), fence.ErrStaleToken)
+	}
+}
+
+// A statement may wait for a former holder's transaction, so the caller must be able to cancel it.
+func TestEveryStatementEndsWithTheCallersContext(t *testing.T) {
+	for name, statements := range map[string]int{"Postgres": 1, "Pgx": 1, "MySQL": 3} {
+		ctx, cancel := context.WithCancel(t.Context())
+		withContext := func(_ context.Context, tx fence.Tx, table string, holder fence.Holder) error {
+			return functions[name](ctx, tx, table, holder)
+		}
+		s := newServer()
+		want.NoError(t, s.present(t, withContext, "fences", holder))
+		want.Equal(t, "statements", len(s.contexts), statements)
+
+		cancel()
+		for i, received := range s.contexts {
+			if received.Err() == nil {
+				t.Errorf("%s: %q ignores the context", name, s.statements[i].text)
+			}
 		}
 	}
 }
