@@ -26,6 +26,9 @@ valkeygo_is_generated() {
 for module in $(modules); do
 	step "$module" lint_module
 done
+for module in $(published_modules); do
+	step "$module" env GOOS=linux GOARCH=arm go vet ./... # finds constants that overflow a 32-bit int
+done
 step . luacheck --quiet --no-color .
 step . root_has_no_dependencies
 step . workspace_lists_every_module

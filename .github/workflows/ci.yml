@@ -60,6 +60,21 @@ jobs:
       - run: sudo apt-get update && sudo apt-get install --no-install-recommends redis-server lua5.4 luajit
       - run: make test
 
+  test-other-platforms:
+    strategy:
+      fail-fast: false
+      matrix:
+        os: [macos-15, windows-2025, ubuntu-24.04-arm]
+    runs-on: ${{ matrix.os }}
+    timeout-minutes: 15
+    steps:
+      - uses: actions/checkout@v7
+      - uses: actions/setup-go@v7
+        with:
+          go-version-file: go.work
+          cache: false # the root module has no dependencies
+      - run: go test -short ./...
+
   test-rest:
     runs-on: ubuntu-24.04
     timeout-minutes: 45
