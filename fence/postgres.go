@@ -22,6 +22,8 @@ const (
 // name is not valid. That name may have a schema, as in "app.fences", but no quotes. At REPEATABLE READ and above, the
 // error can also be SQLSTATE 40001; then start the transaction again, under the same lease.
 //
+// All holders of a lock must use one table, so give the schema if their search_path can differ.
+//
 // After any error, tx has been rolled back. Your own Rollback then fails with sql.ErrTxDone or pgx.ErrTxClosed, so do
 // not let its result replace the error.
 //
@@ -30,7 +32,8 @@ const (
 // would roll back only the savepoint.
 //
 // The lock's row stays locked until tx ends, so end one transaction before you present the lease in the next. A holder
-// that is paused inside tx blocks its successors; set idle_in_transaction_session_timeout to the lock's Expiry.
+// that is paused inside tx, or whose machine dies, blocks its successors; set idle_in_transaction_session_timeout to
+// the lock's Expiry.
 func Postgres(ctx context.Context, tx Tx, table string, holder Holder) error {
 	exec := func(query string, args ...any) (int64, error) { return execSQL(ctx, tx, query, args...) }
 
