@@ -403,20 +403,25 @@ func TestEachTypeOfLockIsTried(t *testing.T) {
 	client := redis.NewClient(&redis.Options{Addr: servers[0].Addr()})
 	defer client.Close()
 
-	for _, file := range []string{"mutex.lua", "rwmutex.lua", "semaphore.lua"} {
-		locks, err := redlatch.New(nil, brokenScripter{goredis.New(client), file})
+	for _, tt := range []struct {
+		brokenFile                  string
+		mutexesWork, semaphoresWork bool
+	}{
+		{"mutex.lua", false, true},
+		{"rwmutex.lua", false, true},
+		{"semaphore.lua", true, false},
+		{"release.lua", false, false},
+	} {
+		locks, err := redlatch.New(nil, brokenScripter{goredis.New(client), tt.brokenFile})
 		if err != nil {
 			t.Fatal(err)
 		}
 		_, verdict := Examine(t.Context(), locks, []Node{{Client: client}})
 		locks.Close()
 
-		broken, other := verdict.Mutexes, verdict.Semaphores
-		if file == "semaphore.lua" {
-			broken, other = other, broken
-		}
-		if broken.Works || !strings.Contains(broken.Reason, "cannot run "+file) || !other.Works {
-			t.Errorf("with %s broken, got %+v", file, verdict)
+		namesTheCause := strings.Contains(verdict.Mutexes.Reason+verdict.Semaphores.Reason, "cannot run "+tt.brokenFile)
+		if verdict.Mutexes.Works != tt.mutexesWork || verdict.Semaphores.Works != tt.semaphoresWork || !namesTheCause {
+			t.Errorf("with %s broken, got %+v", tt.brokenFile, verdict)
 		}
 	}
 }
