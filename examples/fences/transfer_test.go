@@ -103,7 +103,7 @@ func TestBadTransfersAndDepositsAreRejected(t *testing.T) {
 		{grace, ada, -10, "must be positive"},
 		{ada, grace, 101, "less than 101"},
 		{ada, unknown, 10, "no rows"},
-		{ada, grace, 10, "check constraint"}, // grace's balance overflows
+		{ada, grace, 10, "SQLSTATE 23514"}, // grace's balance overflows, and violates the check constraint
 	} {
 		err := fences.Transfer(t.Context(), locks, db, test.from, test.to, test.amount)
 		if err == nil || !strings.Contains(err.Error(), test.want) {
