@@ -2,6 +2,7 @@ package virtual_test
 
 import (
 	"fmt"
+	"slices"
 	"strconv"
 	"testing"
 	"time"
@@ -168,6 +169,32 @@ func TestUnreadHolderDoesNotEraseAnEarlierToken(t *testing.T) {
 		w.stepClocks(-2 * time.Second)
 		w.nextToken(k.rival(p), last)
 	})
+}
+
+// A node may grant the lock without a token, as in a repair, and get the holder's token from an extension. The former
+// holder never read its own token, so its release would discard that one.
+func TestLateReleaseDoesNotEraseATokenThatTheNodeDidNotIssue(t *testing.T) {
+	runKinds(t, []kind{mutex, writer}, func(w *world, k kind) {
+		former, n := w.newProcess(), w.nodes[0]
+		former.conns[0].inject("release", always, failWith(errBroken))
+		w.wantFree(w.withTTL(k.lock(former), time.Second))
+		formerToken := n.token(k)
+
+		// The other nodes grant the lock. This one is repaired when the former holder expires there.
+		lease := w.tryLock(k.lock(w.newProcess()))
+		w.mustSucceed(lease.Confirm(w.ctx))
+		time.Sleep(time.Second + maxPoll)
+		wantEqual(w, "the node has been repaired", slices.Equal(n.holders(k), w.nodes[1].holders(k)), true)
+		wantEqual(w, "the token after the repair", n.token(k), formerToken)
+
+		w.mustSucceed(lease.Confirm(w.ctx))
+		token := lease.Token()
+		w.release(lease)
+		wantEqual(w, "the token after the release", n.token(k), token)
+
+		w.replay(former.conns[0].sentCalls("release"))
+		wantEqual(w, "the token after the late release", n.token(k), token)
+	}, 3)
 }
 
 // The first lease of the cohort reads its token, and the last one releases the lock on the nodes.
