@@ -150,6 +150,22 @@ func TestRestartedNodeGrantsNothingUntilTheGuardIsOver(t *testing.T) {
 	})
 }
 
+// The server's uptime is then negative.
+func TestGuardOutlastsAClockThatIsSetBack(t *testing.T) {
+	const guard, setback = 10 * time.Second, time.Minute
+	runAllKinds(t, func(w *world, k kind) {
+		p := w.newGuardedProcess(guard)
+		w.eachNode((*node).restartEmpty)
+		w.stepClocks(-setback)
+
+		err := w.tryLockError(k.lock(p))
+		w.wantError(err, errNode)
+		w.wantMessage(err, "GUARDED")
+		time.Sleep(setback + guard + time.Second)
+		w.wantFree(k.lock(p))
+	})
+}
+
 // Another client's release reserves the lock for the waiter, but the waiter cannot claim it.
 func TestGuardAppliesToAWaiterWhoseTurnHasCome(t *testing.T) {
 	const guard = 10 * time.Second
