@@ -260,6 +260,57 @@ func TestExpiredWaitersAreSkippedAtOnce(t *testing.T) {
 	})
 }
 
+// The standby stays at the front, so no dead entry ever gets there. Other live waiters join between the crashes.
+func TestDeadWaitersDoNotPileUpBehindAStandby(t *testing.T) {
+	const crashes = 50
+	opts := redlatch.Options{MinBusyWait: 5 * time.Second, MaxBusyWait: 5 * time.Second} // fewer polls to simulate
+	runAllKinds(t, func(w *world, k kind) {
+		lease := w.lock(k.lock(w.newProcess()))
+		live := []*waiter{w.wait(k.rival(w.newProcessWith(opts)))}
+		for i := 1; i <= crashes; i++ {
+			victim := w.newProcess()
+			w.wait(k.rival(victim))
+			victim.kill()
+			if i%20 == 0 {
+				live = append(live, w.wait(k.rival(w.newProcessWith(opts))))
+			}
+		}
+		wantEntries := func(when string, want int) {
+			w.Helper()
+			for _, n := range w.nodes {
+				wantEqual(w, "tickets "+when, len(n.queue(k)), want)
+				wantEqual(w, "entries "+when, len(n.list("HKEYS", k.waitersKey())), want)
+			}
+		}
+
+		time.Sleep(50 * time.Second)
+		wantEntries("during a short wait", len(live)+crashes)
+		time.Sleep(20 * time.Second)
+		wantEntries("during a long wait", len(live))
+
+		w.release(lease)
+		w.wantServedInOrder(live, fewRoundTrips)
+	})
+}
+
+// Its entry is discarded, but it still has its ticket.
+func TestFrozenWaiterBehindAStandbyKeepsItsTurn(t *testing.T) {
+	runKinds(t, []kind{mutex, permit}, func(w *world, k kind) {
+		lease, frozen := w.lock(k.lock(w.newProcess())), w.newProcess()
+		queue := []*waiter{w.wait(k.lock(w.newProcess())), w.wait(k.lock(frozen)), w.wait(k.lock(w.newProcess()))}
+		time.Sleep(time.Minute)
+
+		frozen.machine.Pause(false)
+		time.Sleep(2 * (maxPoll + timeout))
+		wantEqual(w, "waiters", len(w.nodes[0].queue(k)), 2)
+		frozen.machine.Resume()
+		time.Sleep(timeout)
+
+		w.release(lease)
+		w.wantServedInOrder(queue, fewRoundTrips)
+	}, 1, 3)
+}
+
 // All entries share the queue's keys, which must last as long as the longest entry.
 func TestShortQueueEntryDoesNotExpireALongerOne(t *testing.T) {
 	runAllKinds(t, func(w *world, k kind) {
