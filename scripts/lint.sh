@@ -20,7 +20,8 @@ workspace_lists_every_module() {
 }
 
 valkeygo_is_generated() {
-	scripts/valkeygo.sh "$scratch" && diff --exclude 'go.*' adapters/valkeygo "$scratch"
+	cp adapters/valkeygo/go.{mod,sum} "$scratch" # these are not generated
+	scripts/valkeygo.sh "$scratch" && diff adapters/valkeygo "$scratch"
 }
 
 for module in $(modules); do
