@@ -293,7 +293,8 @@ func TestDeadWaitersDoNotPileUpBehindAStandby(t *testing.T) {
 	})
 }
 
-// Its entry is discarded, but it still has its ticket.
+// Its entry is discarded, but it still has its ticket. If no live waiter were behind it, a newcomer could get
+// a lower one.
 func TestFrozenWaiterBehindAStandbyKeepsItsTurn(t *testing.T) {
 	runKinds(t, []kind{mutex, permit}, func(w *world, k kind) {
 		lease, frozen := w.lock(k.lock(w.newProcess())), w.newProcess()

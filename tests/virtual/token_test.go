@@ -172,7 +172,7 @@ func TestUnreadHolderDoesNotEraseAnEarlierToken(t *testing.T) {
 }
 
 // A node may grant the lock without a token, as in a repair, and get the holder's token from an extension. The former
-// holder never read its own token, so its release would discard that one.
+// holder never read its own token, so its late release could discard the new holder's.
 func TestLateReleaseDoesNotEraseATokenThatTheNodeDidNotIssue(t *testing.T) {
 	runKinds(t, []kind{mutex, writer}, func(w *world, k kind) {
 		former, n := w.newProcess(), w.nodes[0]
