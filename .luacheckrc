@@ -8,12 +8,10 @@ max_line_length = 120
 local shared = {
   -- core/engine/lua/prelude.lua
   'holdersKey', 'stateKey', 'queueKey', 'waitersKey', 'tombstonesKey', 'id', 'onGrant',
-  'now', 'nowMillis', 'integer', 'keepKey',
+  'now', 'nowMillis', 'integer', 'keepKey', 'keepState',
   'REFUSED', 'OK', 'QUEUED', 'REVOKED', 'UNFINISHED',
   'RESERVED_FOR', 'REVOKED_FROM', 'RELEASED_BY', 'VERSION_OF', 'MAX_PROPOSAL_SKEW',
   'requirePrimary',
-  -- core/engine/lua/held.lua
-  'keepState',
   -- the rules of each kind of lock
   'holds', 'timeLeft', 'hasRoomFor', 'admit', 'replace', 'evict', 'nextExpiry', 'listHolders',
   -- core/engine/lua/holderset.lua

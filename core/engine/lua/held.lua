@@ -9,14 +9,3 @@ if not holds(id) then
   requirePrimary()
   return REFUSED
 end
-
--- Makes sure that the node has the holder's fencing token, and keeps stateKey for at least stateTTL ms.
-local function keepState(token, stateTTL)
-  if token > tonumber(redis.call('HGET', stateKey, 'token') or 0) then
-    redis.call('HSET', stateKey, 'token', integer(token))
-  end
-
-  -- Tokens follow the clock, in microseconds. The key must outlive the moment at which the clock overtakes the token.
-  local tokenLeadMillis = math.max(0, math.ceil((token - now()) / 1000))
-  keepKey(stateKey, stateTTL + tokenLeadMillis)
-end
