@@ -2,12 +2,14 @@ package monitoring
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"os"
 	"testing"
 	"time"
 
 	"github.com/redlatch/redlatch"
+	"github.com/redlatch/redlatch/election"
 )
 
 const (
@@ -44,6 +46,23 @@ var incidents = []struct {
 			// A popular order always has waiters.
 			for i := range s.replicas {
 				s.every(0, func() { s.hold(s.mutex(i, "order/1"), 25*time.Second) })
+			}
+		},
+	},
+	{
+		name: "standbys start beside a long job",
+		start: func(s *service) {
+			// These two locks are in the same group, "other".
+			s.startHolding(s.mutex(0, "backup"), troubleTime)
+			s.startHolding(s.outsider.Mutex("scheduler"), troubleTime)
+
+			// A new gocronlock.Elector tries its lock before it waits for it.
+			for range 6 {
+				time.Sleep(time.Minute)
+				err := election.Run(s.ctx, redlatch.Within(s.mutex(1, "scheduler"), 0), nil)
+				if !errors.Is(err, redlatch.ErrNotAcquired) {
+					s.t.Errorf("got the error %v, want ErrNotAcquired", err)
+				}
 			}
 		},
 	},
