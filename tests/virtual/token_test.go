@@ -197,6 +197,41 @@ func TestLateReleaseDoesNotEraseATokenThatTheNodeDidNotIssue(t *testing.T) {
 	}, 3)
 }
 
+// A waiter that gives up its minority joins the queues again without asking for a token. A node that has become free
+// grants that request too.
+func TestLateReleaseDoesNotEraseTheTokenOfAWaiterThatGaveUpItsMinority(t *testing.T) {
+	runKinds(t, []kind{mutex, writer}, func(w *world, k kind) {
+		former, p, n := w.newProcess(), w.newProcess(), w.nodes[0]
+		former.conns[0].inject("release", always, failWith(errBroken))
+		w.wantFree(w.withTTL(k.lock(former), time.Second))
+		formerToken := n.token(k)
+		time.Sleep(time.Second)
+
+		// The waiter gets only node 1 until it gives that up. Only the request that it sends then reaches node 0.
+		w.nodes[2].storeForeignHolder(k, time.Minute)
+		gaveUp := false
+		p.conns[0].inject("acquire", always, func(b batch) ([]any, error) {
+			if wantsToken := b.calls[0].original.Args[4] != "0"; wantsToken || gaveUp {
+				return failWith(errBroken)(b)
+			}
+			gaveUp = true
+			w.nodes[2].do("DEL", k.holdersKey)
+			return b.send()
+		})
+		lease := w.lock(k.lock(p))
+		wantEqual(w, "the node has granted the lock", slices.Equal(n.holders(k), w.nodes[1].holders(k)), true)
+		wantEqual(w, "the token after the grant", n.token(k), formerToken)
+
+		w.mustSucceed(lease.Confirm(w.ctx))
+		token := lease.Token()
+		w.release(lease)
+		wantEqual(w, "the token after the release", n.token(k), token)
+
+		w.replay(former.conns[0].sentCalls("release"))
+		wantEqual(w, "the token after the late release", n.token(k), token)
+	}, 3)
+}
+
 // The first lease of the cohort reads its token, and the last one releases the lock on the nodes.
 func TestTokenReadByAnyLeaseOfACohortIsKept(t *testing.T) {
 	run(t, 1, func(w *world) {
