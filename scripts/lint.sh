@@ -30,7 +30,7 @@ done
 for module in $(published_modules); do
 	step "$module" env GOOS=linux GOARCH=arm go vet ./... # finds constants that overflow a 32-bit int
 done
-step . luacheck --quiet --no-color .
+step . find_visible -name '*.lua' -exec luacheck --quiet --no-color {} +
 step . root_has_no_dependencies
 step . workspace_lists_every_module
 step . valkeygo_is_generated

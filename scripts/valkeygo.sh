@@ -19,5 +19,5 @@ for source in adapters/rueidis/*.go; do
 			s/Redis(Error|Result|Nil)/Valkey\1/g
 			s/rueidis/valkey-go/g
 		' "$source"
-	} | gofmt >"$target/${file/rueidis/valkeygo}"
+	} | "$(go env GOROOT)/bin/gofmt" >"$target/${file/rueidis/valkeygo}"
 done

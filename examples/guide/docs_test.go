@@ -1,12 +1,15 @@
 package guide
 
 import (
+	"io/fs"
 	"os"
 	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/redlatch/redlatch/internal/testkit/testenv"
 )
 
 const repoRoot = "../.."
@@ -21,10 +24,13 @@ func readFile(t *testing.T, elems ...string) string {
 }
 
 // glob returns the files of the repository that match pattern.
-func glob(t *testing.T, pattern string) []string {
-	paths, err := filepath.Glob(filepath.Join(repoRoot, pattern))
-	if len(paths) == 0 {
+func glob(t *testing.T, pattern string) (paths []string) {
+	names, err := fs.Glob(testenv.VisibleFiles(repoRoot), pattern)
+	if len(names) == 0 {
 		t.Fatalf("no file matches %s (error: %v)", pattern, err)
+	}
+	for _, name := range names {
+		paths = append(paths, filepath.Join(repoRoot, name))
 	}
 	return paths
 }
@@ -95,8 +101,8 @@ func TestLinksHaveTargets(t *testing.T) {
 
 func TestCitedTestsExist(t *testing.T) {
 	var tests strings.Builder
-	for _, dirs := range []string{".", "*", "*/*", "*/*/*"} {
-		for _, path := range glob(t, dirs+"/*_test.go") {
+	for _, dirs := range []string{"", "*/", "*/*/", "*/*/*/"} {
+		for _, path := range glob(t, dirs+"*_test.go") {
 			tests.WriteString(readFile(t, path))
 		}
 	}

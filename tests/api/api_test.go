@@ -8,7 +8,6 @@ import (
 	"go/token"
 	"go/types"
 	"io/fs"
-	"os"
 	"path"
 	"path/filepath"
 	"regexp"
@@ -16,6 +15,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/redlatch/redlatch/internal/testkit/testenv"
 	"github.com/redlatch/redlatch/internal/testkit/want"
 )
 
@@ -26,7 +26,7 @@ const (
 
 // These match folders.
 var (
-	notLibrary  = regexp.MustCompile(`^(tests|examples|cmd|\..+)$`)
+	notLibrary  = regexp.MustCompile(`^(tests|examples|cmd)$`)
 	notPublic   = regexp.MustCompile(`(^|/)internal(/|$)`)
 	otherModule = regexp.MustCompile(`^(adapters|conformance/redistest|contrib|redlatchtest)(/|$)`)
 )
@@ -74,7 +74,7 @@ func isStable(dir, declaration string) bool {
 // must still exist, because the user's go mod tidy looks for them. The command is exempt, since go install builds it
 // with its own version of the root.
 func findPackages(t *testing.T) (stable, usedByTests []string) {
-	err := fs.WalkDir(os.DirFS(repository), ".", func(dir string, entry fs.DirEntry, err error) error {
+	err := fs.WalkDir(testenv.VisibleFiles(repository), ".", func(dir string, entry fs.DirEntry, err error) error {
 		if err != nil || !entry.IsDir() {
 			return err
 		}

@@ -4,8 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
 	"os"
-	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -16,6 +16,7 @@ import (
 	"github.com/redlatch/redlatch"
 	"github.com/redlatch/redlatch/admin"
 	"github.com/redlatch/redlatch/conformance/redistest"
+	"github.com/redlatch/redlatch/internal/testkit/testenv"
 )
 
 const aclKeyPrefix = "app:"
@@ -309,14 +310,15 @@ func TestEachFeatureNeedsOnlyItsDocumentedRights(t *testing.T) {
 func TestDocumentedUserHasEveryCommandOfTheScripts(t *testing.T) {
 	t.Parallel()
 	doc := readACLDoc(t)
-	files, _ := filepath.Glob("../../*/lua/*.lua")
-	engineFiles, _ := filepath.Glob("../../core/engine/lua/*.lua")
-	transportFiles, _ := filepath.Glob("../../core/internal/transport/*.lua")
+	repository := testenv.VisibleFiles("../..")
+	files, _ := fs.Glob(repository, "*/lua/*.lua")
+	engineFiles, _ := fs.Glob(repository, "core/engine/lua/*.lua")
+	transportFiles, _ := fs.Glob(repository, "core/internal/transport/*.lua")
 	if len(files) == 0 || len(engineFiles) == 0 || len(transportFiles) == 0 {
 		t.Fatal("the scripts have moved")
 	}
 	for _, file := range slices.Concat(files, engineFiles, transportFiles) {
-		source, err := os.ReadFile(file)
+		source, err := fs.ReadFile(repository, file)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -13,6 +13,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/redlatch/redlatch/internal/testkit/testenv"
 	"github.com/redlatch/redlatch/tests/interpreter"
 )
 
@@ -21,7 +22,7 @@ var luaProgram = flag.String("lua", "", "run the scripts in this `program`, such
 // lua runs the scripts of every node. It is nil without the flag -lua.
 var lua *interpreter.Interpreter
 
-var repository = os.DirFS("../..")
+var repository = testenv.VisibleFiles("../..")
 
 func TestMain(m *testing.M) {
 	flag.Parse()

@@ -9,6 +9,7 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+	"testing/fstest"
 
 	"github.com/redlatch/redlatch/internal/testkit/want"
 )
@@ -39,14 +40,24 @@ func TestNeedServersOnAMachineWithoutAny(t *testing.T) {
 	}
 }
 
+func TestSearchesSkipHiddenFolders(t *testing.T) {
+	dir := t.TempDir()
+	want.NoError(t, os.CopyFS(dir, fstest.MapFS{"a/b/file": {}, "a/.cache/file": {}, ".worktrees/b/file": {}}))
+
+	found, err := fs.Glob(VisibleFiles(dir), "*/*/file")
+	want.NoError(t, err)
+	want.Equal(t, "files", strings.Join(found, " "), "a/b/file")
+}
+
 // The make targets set REDLATCH_SERVERS, so they would not notice a package whose plain "go test" pulls an image.
 func TestPackagesThatStartServersChooseThemFirst(t *testing.T) {
+	repository := VisibleFiles(repoRoot)
 	tests := map[string][]byte{} // by folder
-	want.NoError(t, filepath.WalkDir(repoRoot, func(path string, _ fs.DirEntry, err error) error {
+	want.NoError(t, fs.WalkDir(repository, ".", func(path string, _ fs.DirEntry, err error) error {
 		if err != nil || !strings.HasSuffix(path, "_test.go") {
 			return err
 		}
-		source, err := os.ReadFile(path)
+		source, err := fs.ReadFile(repository, path)
 		tests[filepath.Dir(path)] = append(tests[filepath.Dir(path)], source...)
 		return err
 	}))
