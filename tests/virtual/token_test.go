@@ -207,11 +207,12 @@ func TestLateReleaseDoesNotEraseTheTokenOfAWaiterThatGaveUpItsMinority(t *testin
 		formerToken := n.token(k)
 		time.Sleep(time.Second)
 
-		// The waiter gets only node 1 until it gives that up. Only the request that it sends then reaches node 0.
+		// The waiter gets node 1, and gives it up. Of its requests to node 0, only the one without a token arrives.
 		w.nodes[2].storeForeignHolder(k, time.Minute)
 		gaveUp := false
 		p.conns[0].inject("acquire", always, func(b batch) ([]any, error) {
-			if wantsToken := b.calls[0].original.Args[4] != "0"; wantsToken || gaveUp {
+			tokensWanted := b.calls[0].original.Args[4] // see acquire.lua
+			if tokensWanted != "0" || gaveUp {
 				return failWith(errBroken)(b)
 			}
 			gaveUp = true
