@@ -1,0 +1,84 @@
+//go:build go1.25
+
+package rueidis_test
+
+import (
+	"context"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/redis/rueidis"
+
+	adapter "github.com/redlatch/redlatch/adapters/rueidis"
+)
+
+// A waitingClient sends nothing. It calls wait instead, as a cluster client may wait for a shard to get a primary.
+// It needs no server, so it works in virtual time.
+type waitingClient struct {
+	rueidis.Client
+	mode rueidis.ClientMode
+	wait func(context.Context)
+}
+
+func (c waitingClient) Mode() rueidis.ClientMode { return c.mode }
+
+// B returns a builder that accepts only commands without keys.
+func (c waitingClient) B() rueidis.Builder { return rueidis.Builder{} }
+
+func (c waitingClient) DoMulti(ctx context.Context, cmds ...rueidis.Completed) []rueidis.RedisResult {
+	c.wait(ctx)
+	return make([]rueidis.RedisResult, len(cmds))
+}
+
+// Other clients do not wait for a primary, and a limit would let their pools grow during a stall.
+func TestOnlyAClusterClientIsToldToStopWaiting(t *testing.T) {
+	const outage = time.Hour
+	for mode, want := range map[rueidis.ClientMode]time.Duration{
+		rueidis.ClientModeCluster:    45 * time.Second,
+		rueidis.ClientModeSentinel:   outage,
+		rueidis.ClientModeStandalone: outage,
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			start := time.Now()
+			client := waitingClient{mode: mode, wait: func(sendCtx context.Context) {
+				for sendCtx.Err() == nil && time.Since(start) < outage {
+					time.Sleep(time.Second)
+					synctest.Wait() // lets a context that ends at this instant do so
+				}
+			}}
+
+			_, _ = adapter.New(client).Eval(t.Context(), "return 1", nil, nil)
+			if got := time.Since(start); got != want {
+				t.Errorf("%s: the call returned after %v of an outage of %v, want %v", mode, got, outage, want)
+			}
+		})
+	}
+}
+
+// A cluster client does not look for a new primary if a call fails after its context has ended. With
+// DisableAutoPipelining, it would then stay with a hung one.
+func TestClusterClientIsNotShownTheEndOfTheCallsContext(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		callCtx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+
+		client := waitingClient{mode: rueidis.ClientModeCluster, wait: func(sendCtx context.Context) {
+			<-callCtx.Done()
+			synctest.Wait()
+			if err := sendCtx.Err(); err != nil {
+				t.Errorf("the client's context has ended with the call's: %v", err)
+			}
+
+			// Either of these could interrupt a dial, or close the shared connection.
+			if _, hasDeadline := sendCtx.Deadline(); hasDeadline || sendCtx.Done() != nil {
+				t.Error("the client's context has a deadline or a Done channel")
+			}
+		}}
+
+		_, _ = adapter.New(client).Eval(callCtx, "return 1", nil, nil)
+		if callCtx.Err() == nil {
+			t.Error("the call has returned without waiting for the client")
+		}
+	})
+}
