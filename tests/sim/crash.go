@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"maps"
 	"slices"
 	"time"
 
@@ -137,7 +138,8 @@ func (n *Node) snapshotLocked() (s snapshot) {
 		case "string":
 			e.value, _ = db.Get(key)
 		case "zset":
-			e.value, _ = db.SortedSet(key)
+			set, _ := db.SortedSet(key)
+			e.value = maps.Clone(set) // the server keeps changing its own map
 		case "hash":
 			hash := map[string]string{}
 			fields, _ := db.HKeys(key)
