@@ -33,7 +33,7 @@ func (c waitingClient) DoMulti(ctx context.Context, cmds ...valkey.Completed) []
 	return make([]valkey.ValkeyResult, len(cmds))
 }
 
-// Other clients do not wait for a primary, and a limit would let their pools grow during a stall.
+// Other clients do not wait for a primary. With DisableAutoPipelining, a limit would let their pools grow in a stall.
 func TestOnlyAClusterClientIsToldToStopWaiting(t *testing.T) {
 	const outage = time.Hour
 	for mode, want := range map[valkey.ClientMode]time.Duration{
@@ -72,7 +72,7 @@ func TestClusterClientIsNotShownTheEndOfTheCallsContext(t *testing.T) {
 				t.Errorf("the client's context has ended with the call's: %v", err)
 			}
 
-			// Either of these could interrupt a dial, or close the shared connection.
+			// A deadline or a Done channel could interrupt a dial, or close the shared connection.
 			if _, hasDeadline := sendCtx.Deadline(); hasDeadline || sendCtx.Done() != nil {
 				t.Error("the client's context has a deadline or a Done channel")
 			}
