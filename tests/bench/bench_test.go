@@ -6,6 +6,8 @@ import (
 	"os/exec"
 	"path/filepath"
 	"reflect"
+	"slices"
+	"strings"
 	"testing"
 	"time"
 )
@@ -40,6 +42,27 @@ func TestEveryContenderCompletesPairs(t *testing.T) {
 			if value, _ := r.median(c.name, m); value <= 0 {
 				t.Errorf("%s has %v %s", c.name, value, m)
 			}
+		}
+	}
+}
+
+// Each worker checks the results of its calls.
+func TestEveryFeatureIsMeasured(t *testing.T) {
+	b := startBench(t)
+	_, postgresErr := findPostgres()
+	_, flockErr := exec.LookPath("flock")
+	if err := errors.Join(postgresErr, flockErr); err != nil && os.Getenv("CI") == "" {
+		t.Skip(err)
+	}
+
+	features := slices.Clone(allFeatures)
+	for i := range features {
+		features[i].size = min(features[i].size, 2)
+	}
+	table := b.compareFeatures(t.Context(), features)
+	for _, f := range features {
+		if !strings.Contains(table, f.name) || strings.Contains(table, "failed") {
+			t.Errorf("%s was not measured:\n%s", f.name, table)
 		}
 	}
 }

@@ -94,7 +94,7 @@ type load struct {
 	addrs      []string
 	processes  int
 	callers    int           // in each process
-	delay      time.Duration // added to each round trip; only for one node
+	delay      time.Duration // added to each round trip to the first address
 	sharedName string        // if empty, each caller has a lock of its own
 }
 
@@ -112,7 +112,7 @@ func runLoad[Report any](ctx context.Context, l load, j job, others ...job) ([]R
 		}
 		defer p.Close()
 		p.Delay(l.delay)
-		l.addrs = []string{p.Addr()}
+		l.addrs = append([]string{p.Addr()}, l.addrs[1:]...)
 	}
 
 	jobs := append(slices.Repeat([]job{j}, l.processes), others...)

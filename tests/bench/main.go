@@ -1,5 +1,6 @@
 // Bench compares redlatch with other lock libraries and with the bare Redis clients. It needs Unix and
-// redis-server, and takes about 50 minutes. docs/benchmarks.md describes the method.
+// redis-server, and takes about 50 minutes. The section "features" also needs PostgreSQL and flock.
+// docs/benchmarks.md describes the method.
 //
 //	go run . -only latency,throughput   # print two sections
 //	go run . -write                     # regenerate the document's tables and the figure's data
@@ -39,6 +40,7 @@ var sections = []section{
 	{"batch", (*bench).besideBatchJobs},
 	{"yield", (*bench).besideYieldingJob},
 	{"held", (*bench).heldLeases},
+	{"features", (*bench).features},
 	{"faults", (*bench).faults},
 }
 

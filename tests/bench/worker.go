@@ -25,6 +25,7 @@ type job struct {
 	Hold, Pause time.Duration
 	Schedule    schedule
 	MaxWait     time.Duration // after which a scheduled request gives up; zero for as long as a turn may take
+	Feature     featureJob
 }
 
 // A task is the worker's side of a measurement. It prepares, calls waitForStart, and then sends its
@@ -36,6 +37,7 @@ var tasks = map[string]task{
 	"contend": contend,
 	"serve":   serveRequests,
 	"hold":    holdMany,
+	"feature": timeFeature,
 	"write":   writeWhileHolding,
 }
 
