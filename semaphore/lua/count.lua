@@ -1,3 +1,3 @@
 -- count.lua: counts the permits that are in use. It changes nothing.
 
-return permitsInUse()
+return keyError() or permitsInUse()

@@ -173,26 +173,93 @@ func TestApplicationsKeyWithoutATTLSurvives(t *testing.T) {
 	}
 }
 
+const (
+	hexDigits = "0123456789abcdef0123456789abcdef" // as many as an ID has
+
+	// These are times in milliseconds, before and after those of a test.
+	pastScore, futureScore = "900000000001", "9000000000001"
+)
+
 func TestSemaphoreLeavesASetWithLowScoresAlone(t *testing.T) {
 	for name, score := range map[string]string{"a count": "12", "negative": "-1", "a time in seconds": "4000000000"} {
+		runNamed(t, name, 1, func(w *world) { w.wantSetLeftAlone(score, hexDigits, "not a time in milliseconds") })
+	}
+}
+
+func TestSemaphoreLeavesASetWithOtherMembersAlone(t *testing.T) {
+	for name, member := range map[string]string{
+		"a time":              pastScore,
+		"a time and digits":   pastScore + ":" + hexDigits,
+		"a word and digits":   "user:" + hexDigits,
+		"digits and a suffix": hexDigits + "-1",
+		"an empty label":      hexDigits + ":",
+		"too many digits":     hexDigits + "0",
+		"too few digits":      hexDigits[1:],
+		"capital digits":      strings.ToUpper(hexDigits),
+		"only our prefixes":   "#2:revoked:job",
+		"a time for a PID":    "user_" + pastScore + "_" + hexDigits,
+		"more than .NET's ID": foreignID + "0",
+	} {
+		runNamed(t, name, 1, func(w *world) { w.wantSetLeftAlone(pastScore, member, "not a permit") })
+	}
+	runNamed(t, "a delayed job", 1, func(w *world) { w.wantSetLeftAlone(futureScore, "job", "not a permit") })
+}
+
+// wantSetLeftAlone stores a sorted set with a TTL and the given first member. It checks that a semaphore with that
+// key fails for the given reason, and that no lock changes the set.
+func (w *world) wantSetLeftAlone(score, member, reason string) {
+	n, p := w.nodes[0], w.newProcess()
+	n.do("ZADD", "m", score, member, futureScore, "later")
+	n.do("PEXPIRE", "m", "60000")
+	expiresAt := time.Now().Add(time.Minute)
+	read := func() string { return fmt.Sprint(n.do("ZRANGE", "m", "0", "-1", "WITHSCORES")) }
+	before := read()
+
+	_, lockErr := redlatch.WaitForReady(p.permits(1, 3)).Lock(w.ctx)
+	for _, err := range []error{lockErr, errorOf(p.semaphore(3).Available(w.ctx))} {
+		w.wantError(err, errNode)
+		w.wantMessage(err, "WRONGTYPE", reason, "KeyPrefix")
+	}
+	wantEqual(w, "the keys", fmt.Sprint(n.lockKeys()), "[m]")
+
+	w.useLocksInEveryWay(p, member)
+	p.inject("acquire", always, breakAfterRunning) // so that a release follows each attempt
+	w.useLocksInEveryWay(p, member)
+	wantEqual(w, "the value", read(), before)
+	wantBetween(w, "the TTL", n.ttl("m"), time.Until(expiresAt)-ms, time.Until(expiresAt)+ms)
+}
+
+func TestSemaphoreRemovesEveryFormOfExpiredPermit(t *testing.T) {
+	for _, id := range []string{hexDigits, hexDigits + ":web-1/47", hexDigits + "::a b:é", foreignID, "a_b.c_" + foreignID} {
+		runNamed(t, id, 1, func(w *world) {
+			n, p := w.nodes[0], w.newProcess()
+			for _, prefix := range []string{"", "reserved:", "revoked:", "released:", "#2:", "#1000:revoked:"} {
+				n.do("ZADD", "m", pastScore, prefix+id)
+				n.do("PEXPIRE", "m", "60000")
+				w.release(w.tryLock(p.permit()))
+				wantEqual(w, "members after "+prefix, len(n.holders(permit)), 0)
+			}
+		})
+	}
+}
+
+// An expired permit comes first, so the application's member is not the one that an acquisition examines.
+func TestApplicationsMemberInAHeldSemaphoreSurvives(t *testing.T) {
+	for name, score := range map[string]string{"past": pastScore, "future": futureScore} {
 		runNamed(t, name, 1, func(w *world) {
 			n, p := w.nodes[0], w.newProcess()
-			n.do("ZADD", "m", score, "job", "9000000000000", "high")
-			n.do("PEXPIRE", "m", "60000")
-			expiresAt := time.Now().Add(time.Minute)
-			read := func() string { return fmt.Sprint(n.do("ZRANGE", "m", "0", "-1", "WITHSCORES")) }
-			before := read()
+			l := p.permits(1, 3)
+			lease := w.lock(l)
+			n.do("ZADD", "m", pastScore, hexDigits, score, "job")
 
-			_, err := redlatch.WaitForReady(p.permits(1, 3)).Lock(w.ctx)
-			w.wantError(err, errNode)
-			w.wantMessage(err, "WRONGTYPE", "not a time in milliseconds", "KeyPrefix")
-			wantEqual(w, "the keys", fmt.Sprint(n.lockKeys()), "[m]")
+			w.wantMessage(errorOf(admin.Inspect(w.ctx, l)), "WRONGTYPE", "not a permit")
+			w.release(w.tryLock(l))
+			w.useLocksInEveryWay(p, "job")
 
-			w.useLocksInEveryWay(p, "job")
-			p.inject("acquire", always, breakAfterRunning) // so that a release follows each attempt
-			w.useLocksInEveryWay(p, "job")
-			wantEqual(w, "the value", read(), before)
-			wantBetween(w, "the TTL", n.ttl("m"), time.Until(expiresAt)-ms, time.Until(expiresAt)+ms)
+			time.Sleep(2 * expiry)
+			w.wantNoError(lease.Confirm(w.ctx))
+			w.release(lease)
+			wantEqual(w, "the members", fmt.Sprint(n.holders(permit)), "[job]")
 		})
 	}
 }

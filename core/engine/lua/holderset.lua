@@ -32,15 +32,21 @@ local function replace(holder, successor, ttl)
   keepKey(holdersKey, ttl)
 end
 
+-- Returns the lowest score of a member that has not expired, formatted for a command. Formatting is costly.
+local cachedLiveFrom
+local function liveFrom()
+  cachedLiveFrom = cachedLiveFrom or integer(nowMillis() + 1)
+  return cachedLiveFrom
+end
+
 local function nextExpiry()
-  local liveFrom = integer(nowMillis() + 1)
-  local first = redis.call('ZRANGEBYSCORE', holdersKey, liveFrom, '+inf', 'WITHSCORES', 'LIMIT', '0', '1')
+  local first = redis.call('ZRANGEBYSCORE', holdersKey, liveFrom(), '+inf', 'WITHSCORES', 'LIMIT', '0', '1')
   local holder, expiry = first[1], first[2]
   return expiry and tonumber(expiry) - nowMillis() or -1, holder
 end
 
 local function listHolders()
-  local live = redis.call('ZRANGEBYSCORE', holdersKey, integer(nowMillis() + 1), '+inf', 'WITHSCORES')
+  local live = redis.call('ZRANGEBYSCORE', holdersKey, liveFrom(), '+inf', 'WITHSCORES')
   local holders = {}
   for i = 1, #live, 2 do
     table.insert(holders, {live[i], tonumber(live[i + 1]) - nowMillis(), -1, 1})
