@@ -1,0 +1,89 @@
+package cli
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+)
+
+func readNodes(t *testing.T, content string) ([]string, error) {
+	t.Helper()
+	path := filepath.Join(t.TempDir(), "nodes")
+	if err := os.WriteFile(path, []byte(content), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	return readNodesFile(path)
+}
+
+func TestUntidyNodesFileReadsLikeACleanOne(t *testing.T) {
+	want := []string{"a:1", "redis://me:x,'y@b:2"}
+	for _, format := range []string{
+		"\ufeff%s\r\n%s\r\n",
+		"\ufeff# production\n\n  %s\t\n \n%s",
+		"%s # the first, \"primary\"\n%s\t#second\n",
+		"%s # the first\r%s\r",
+	} {
+		if got, err := readNodes(t, fmt.Sprintf(format, want[0], want[1])); err != nil || !slices.Equal(got, want) {
+			t.Errorf("for %q, got %q, %v; want %q", format, got, err, want)
+		}
+	}
+}
+
+func TestMistakeInNodesFileIsNamedButNotQuoted(t *testing.T) {
+	for line, want := range map[string]string{
+		"a:1 s3cret":           "line 3: there is a second word",
+		"a:1\ts3cret:2 # x":    "line 3: there is a second word",
+		"// s3cret":            "line 3: comments start with #",
+		"//s3cret:1":           "line 3: comments start with #",
+		`"s3cret:1"`:           "line 3: remove the quotes",
+		"s3cret:1'":            "line 3: remove the quotes",
+		"“s3cret:1":            "line 3: remove the quotes",
+		"s3cret:1’":            "line 3: remove the quotes",
+		"s3cret:1, b:2":        "line 3: write one node per line without commas",
+		"s3cret:1,b:2":         "line 3: write one node per line without commas",
+		"s\x003\x00c\x00r\x00": "nodes contains NUL bytes, as UTF-16 does",
+
+		"redis://:s3cret@a:1,redis://:s3cret@b:2":              "line 3: write one node per line without commas",
+		"redis+sentinel://a:1?master_name=m&password=s3cret,x": "a comma in a password as %2C",
+	} {
+		_, err := readNodes(t, "# nodes\r\nfirst:1\r\n"+line)
+		if err == nil || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "s3cret") {
+			t.Errorf("for %q, got the error %v, want %q", line, err, want)
+		}
+	}
+}
+
+func TestDuplicateNodesAreRecognized(t *testing.T) {
+	for list, isDuplicate := range map[string]bool{
+		"a:1 a:1":                               true,
+		"a valkey://:secret@A:6379/0":           true,
+		"redis://a:1/2 redis://a:1?db=2":        true,
+		"a:1 redis+cluster://a:1?addr=b:1":      true,
+		"/run/a.sock unix:///run/a.sock":        true,
+		"a:1 a:2 b:1 /run/a.sock /run/b.sock":   false,
+		"redis://x:pw@proxy redis://y:pw@proxy": false,
+
+		"redis+sentinel://a:1?master_name=x redis+sentinel://a:1?master_name=y": false,
+	} {
+		_, err := parseNodeURLs(strings.Fields(list))
+		if (err != nil) != isDuplicate || err != nil && !strings.Contains(err.Error(), "nodes 0 and 1 are the same") {
+			t.Errorf("for %s, got the error %v", list, err)
+		}
+	}
+}
+
+func TestNumberOfNodesIsLimited(t *testing.T) {
+	var texts []string
+	for i := range 101 {
+		texts = append(texts, fmt.Sprint("node", i))
+	}
+	if _, err := parseNodeURLs(texts[:100]); err != nil {
+		t.Error(err)
+	}
+	if _, err := parseNodeURLs(texts); err == nil || !strings.Contains(err.Error(), "at most 100") {
+		t.Errorf("for 101 nodes, got the error %v", err)
+	}
+}
