@@ -124,14 +124,14 @@ func (s *session) revoke(ctx context.Context, snap *snapshot, h admin.Holder, no
 func findHolder(name string, snapshots []*snapshot, wanted string) (*snapshot, admin.Holder, error) {
 	var matchedLock *snapshot
 	var matches []admin.Holder
-	var allIDs, matchedIDs string
+	var allIDs, matchedIDs strings.Builder
 	for _, snap := range snapshots {
 		for _, h := range snap.Holders {
-			allIDs += "\n  " + quoteIfNeeded(h.ID)
+			allIDs.WriteString("\n  " + quoteIfNeeded(h.ID))
 			names := []string{h.ID, quoteIfNeeded(h.ID), h.Label, snap.ownerOf(h)}
 			if wanted != "" && slices.Contains(names, wanted) {
 				matchedLock, matches = snap, append(matches, h)
-				matchedIDs += "\n  " + quoteIfNeeded(h.ID)
+				matchedIDs.WriteString("\n  " + quoteIfNeeded(h.ID))
 			}
 		}
 	}
@@ -140,14 +140,14 @@ func findHolder(name string, snapshots []*snapshot, wanted string) (*snapshot, a
 	switch {
 	case len(matches) == 1:
 		return matchedLock, matches[0], nil
-	case allIDs == "":
+	case allIDs.Len() == 0:
 		err = exitErrorf(exitNotLocked, "%q has no holder", name)
 	case wanted == "":
-		err = fmt.Errorf("choose a holder of %q with --holder:%s", name, allIDs)
+		err = fmt.Errorf("choose a holder of %q with --holder:%s", name, &allIDs)
 	case len(matches) == 0: // the current holder may be a healthy successor, so it is not offered instead
 		err = fmt.Errorf("%q no longer holds %q, or never did; nothing was revoked", wanted, name)
 	default:
-		err = fmt.Errorf("%q matches %d holders of %q; choose one of these:%s", wanted, len(matches), name, matchedIDs)
+		err = fmt.Errorf("%q matches %d holders of %q; choose one of these:%s", wanted, len(matches), name, &matchedIDs)
 	}
 	return nil, admin.Holder{}, err
 }
