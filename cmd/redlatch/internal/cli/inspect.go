@@ -28,6 +28,10 @@ func addTypeFlag(cmd *cobra.Command) *string {
 	return lockType
 }
 
+func invalidType(lockType string) error {
+	return fmt.Errorf("--type is %q; expected mutex, rw or semaphore", lockType)
+}
+
 func (s *session) lockerOf(id scan.Lock) (redlatch.Locker, error) {
 	switch id.Type {
 	case scan.Mutex:
@@ -37,7 +41,7 @@ func (s *session) lockerOf(id scan.Lock) (redlatch.Locker, error) {
 	case scan.Semaphore:
 		return s.locks.Semaphore(id.Name, 1).Locker(), nil // package admin ignores the limit
 	default:
-		return nil, fmt.Errorf("--type is %q; expected mutex, rw or semaphore", id.Type)
+		return nil, invalidType(id.Type)
 	}
 }
 

@@ -3,27 +3,50 @@ package doctor
 import (
 	"context"
 	"crypto/rand"
+	"fmt"
+
+	"github.com/redis/go-redis/v9"
 
 	"github.com/redlatch/redlatch/internal/failure"
 	"github.com/redlatch/redlatch/internal/keys"
 )
 
+// CheckNotShard fails if server is one of a cluster's several shards, or if its user may not find that out.
+func CheckNotShard(ctx context.Context, server *redis.Client, keyPrefix string) error {
+	info, err := server.Info(ctx, "cluster").Result()
+	if err != nil && failure.Reply(err) == "" { // another command would only wait for the server again
+		return err
+	}
+	if parseFields(info)["cluster_enabled"] == "0" {
+		return nil
+	}
+
+	switch err := tryOtherSlots(ctx, server, keyPrefix); {
+	case isFromCluster(err):
+		return fmt.Errorf("this server is part of a cluster, so use redis+cluster://HOST:PORT: %w", err)
+	case failure.HasCode(err, "NOPERM"):
+		return fmt.Errorf("this server may be part of a cluster; if so, use redis+cluster://HOST:PORT, "+
+			"and otherwise grant +info to the user: %w", err)
+	default:
+		return err
+	}
+}
+
 // tryOtherSlots reads keys in many slots, and returns the first error. That tells one shard of a cluster from a proxy
 // that serves all slots, which INFO cannot.
-func (p *prober) tryOtherSlots(ctx context.Context) error {
+func tryOtherSlots(ctx context.Context, client redis.UniversalClient, prefix string) error {
 	const tries = 256 // a shard with 95% of the slots has all of these keys once in 500,000 runs
 
-	prefix := p.opts.KeyPrefix
 	if hasHashTag := keys.Slot(prefix+"a") == keys.Slot(prefix+"b"); hasHashTag {
 		prefix = "" // it would put all keys in one slot
 	}
 
 	// The first key goes alone, so that a user who is denied these keys does not fill the server's ACL LOG.
-	if err := p.client.Exists(ctx, prefix+namePrefix).Err(); err != nil {
+	if err := client.Exists(ctx, prefix+namePrefix).Err(); err != nil {
 		return err
 	}
 
-	pipe := p.client.Pipeline()
+	pipe := client.Pipeline()
 	for range tries {
 		pipe.Exists(ctx, prefix+namePrefix+rand.Text())
 	}
