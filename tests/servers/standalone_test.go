@@ -63,6 +63,27 @@ func TestLeasesAndWaitersSurviveRestartWithPersistence(t *testing.T) {
 	})
 }
 
+func TestHoldersStopBeforeACrashedServerGrantsAgain(t *testing.T) {
+	t.Parallel()
+	forEachClient(t, func(t *testing.T, c client) {
+		s := startServer(t)
+		holder, other := c.connect(t, nil, s.endpoint()), c.connect(t, nil, s.endpoint())
+		leases := lockEachKind(t, holder, "held")
+		w := startWaiter(t, other.Mutex("held/mutex"))
+		awaitWaiters(t, holder.Mutex("held/mutex"), 1)
+		time.Sleep(time.Second) // uptimes are in seconds, and the next server must be younger than the providers
+
+		redistest.Do(t, s.RestartEmpty)
+		next := w.mustAcquire(t)
+		for _, lease := range leases {
+			if cause := context.Cause(lease.Context()); !errors.Is(cause, redlatch.ErrLost) {
+				t.Errorf("the server grants locks again, but the cause of %s is %v", lease.Name(), cause)
+			}
+		}
+		mustRelease(t, next)
+	})
+}
+
 func TestRestartGuardOutlastsForgottenLeases(t *testing.T) {
 	t.Parallel()
 	const guard = 7 * time.Second

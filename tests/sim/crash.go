@@ -15,6 +15,7 @@ const (
 	KeepAll        Keep = iota // as with appendfsync always
 	KeepReplicated             // all but the most recent writes; see [Node.SetReplicationLag]
 	KeepNone                   // as without persistence
+	KeepSaved                  // as with snapshots only; see [Node.Save]
 )
 
 // Crash stops the node. Its connections break, and it refuses new ones until Restart is called. It forgets its
@@ -38,6 +39,8 @@ func (n *Node) Crash(keep Keep) {
 	switch {
 	case keep == KeepNone:
 		data, fault = snapshot{}, NodeLostAll
+	case keep == KeepSaved:
+		data, fault = n.saved, NodeLostRecent
 	case keep == KeepReplicated && len(n.unreplicated) > 0:
 		data, fault = n.unreplicated[0], NodeLostRecent
 	}
@@ -46,6 +49,15 @@ func (n *Node) Crash(keep Keep) {
 	n.unreplicated = nil
 	n.startEmptyLocked()
 	data.restore(n.server, n.Clock.Now())
+	n.server.AppendOnly = keep == KeepAll || keep == KeepReplicated
+	n.server.KeysLoaded = len(n.server.Keys())
+}
+
+// Save takes the snapshot that Crash(KeepSaved) goes back to.
+func (n *Node) Save() {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.saved = n.snapshotLocked()
 }
 
 // Restart brings a crashed node back. For the given time, it replies that it is loading its data.

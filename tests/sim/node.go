@@ -6,10 +6,12 @@ import (
 	"regexp"
 	"slices"
 	"strconv"
+	"strings"
 	"sync"
 	"time"
 
 	"github.com/redlatch/redlatch/core"
+	"github.com/redlatch/redlatch/internal/digest"
 	"github.com/redlatch/redlatch/redlatchtest/simserver"
 )
 
@@ -26,6 +28,7 @@ type Node struct {
 
 	mu            sync.Mutex
 	server        *simserver.Server
+	sources       map[string]string // by digest; the script cache if Config.Lua runs the scripts
 	down          bool
 	incarnation   connection // changes with each crash, which breaks all connections
 	loadingUntil  time.Time
@@ -35,6 +38,7 @@ type Node struct {
 	longestScript int // see TakeLongestScript
 	subscriptions []*subscription
 
+	saved          snapshot // see Save
 	replicationLag time.Duration
 	unreplicated   []snapshot // the data before each script whose writes have not reached the replica
 }
@@ -49,7 +53,7 @@ func newNode(cluster *Cluster, index int) *Node {
 }
 
 func (n *Node) startEmptyLocked() {
-	n.server = simserver.New(n.Clock.Now)
+	n.server, n.sources = simserver.New(n.Clock.Now), map[string]string{}
 	n.server.Publish, n.server.Refuse = n.publishLocked, n.interceptLocked
 }
 
@@ -93,11 +97,17 @@ func (n *Node) runScript(conn connection, call core.Call) (reply any, err error)
 // doLocked runs a command, and returns its reply.
 func (n *Node) doLocked(command ...string) any {
 	lua := n.cluster.config.Lua
-	if lua == nil || command[0] != "EVAL" {
+	if lua == nil || !strings.HasPrefix(command[0], "EVAL") {
 		return n.server.Do(command...)
 	}
 
 	source, keysAndArgs := command[1], command[3:]
+	if command[0] == "EVAL" {
+		n.sources[digest.Of(source)] = source
+	} else if source = n.sources[source]; source == "" {
+		return n.server.Do(command...) // NOSCRIPT
+	}
+
 	numKeys, _ := strconv.Atoi(command[2])
 	reply := lua.Eval(source, keysAndArgs[:numKeys], keysAndArgs[numKeys:], n.server.Do)
 	if err, failed := reply.(error); failed {
