@@ -3,6 +3,7 @@ package redigo_test
 import (
 	"context"
 	"errors"
+	"net"
 	"strings"
 	"testing"
 	"time"
@@ -50,6 +51,29 @@ func TestConnectionToAReplicaIsDiscarded(t *testing.T) {
 		if idle := pool.IdleCount(); idle != wantIdle {
 			t.Errorf("after %q, the pool has %d idle connections, want %d", reply, idle, wantIdle)
 		}
+	}
+}
+
+// A tunnel is a socket that ignores deadlines.
+type tunnel struct{ net.Conn }
+
+func (tunnel) SetReadDeadline(time.Time) error { return nil }
+
+func TestSocketThatIgnoresDeadlinesIsDiscarded(t *testing.T) {
+	socket, err := net.Dial("tcp", serverAddrs(t)[0])
+	if err != nil {
+		t.Fatal(err)
+	}
+	pool := &redis.Pool{MaxIdle: 1, Dial: func() (redis.Conn, error) { return redis.NewConn(tunnel{socket}, 0, 0), nil }}
+	defer pool.Close()
+	unblock := time.AfterFunc(10*time.Second, func() { socket.Close() })
+
+	_, err = redigo.New(pool).Eval(ctx, "return {err = 'READONLY replica'}", []string{"k"}, nil)
+	if !unblock.Stop() {
+		t.Error("Eval was blocked until the test closed the socket")
+	}
+	if active := pool.ActiveCount(); active != 0 || err == nil || !strings.Contains(err.Error(), "READONLY") {
+		t.Errorf("Eval() = %v, and left %d connections; want READONLY and none", err, active)
 	}
 }
 
