@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"log/slog"
+	"runtime"
 	"strconv"
 	"sync"
 	"time"
@@ -25,6 +26,9 @@ const (
 //
 // Losing a thousand leases at once does not flood the log. After five similar events, Log writes only
 // the latest one every 10 s, with the number that it skipped as the attribute "skipped".
+//
+// Each record has its event's time. A throttled record repeats that as the attribute "at", because slog's
+// default handler prints the time of writing instead.
 func Log(logger *slog.Logger) func(Event) {
 	l := &eventLogger{target: logger, bursts: map[string]*burst{}}
 	return l.observe
@@ -47,8 +51,11 @@ type burst struct {
 func (l *eventLogger) logger() *slog.Logger { return cmp.Or(l.target, slog.Default()) }
 
 func (l *eventLogger) observe(e Event) {
+	if e.Time.IsZero() { // the application has made this event itself
+		e.Time = time.Now()
+	}
 	if l.logger().Enabled(e.context(), e.level()) && !l.throttle(e) {
-		l.write(e, 0)
+		l.write(e)
 	}
 }
 
@@ -96,9 +103,14 @@ func (l *eventLogger) endPeriod(key string, b *burst) {
 	}
 	l.mu.Unlock()
 
-	if latest != nil {
-		l.write(*latest, skipped)
+	if latest == nil {
+		return
 	}
+	attrs := []slog.Attr{slog.Time("at", latest.Time)}
+	if skipped != 0 {
+		attrs = append(attrs, slog.Int("skipped", skipped))
+	}
+	l.write(*latest, attrs...)
 }
 
 // burstKey returns the same string for similar events, or "" for events that are never throttled.
@@ -154,7 +166,12 @@ var messages = map[Kind]string{
 	Dropped:         "events dropped",
 }
 
-func (l *eventLogger) write(e Event, skipped int) {
+func (l *eventLogger) write(e Event, extra ...slog.Attr) {
+	handler := l.logger().Handler()
+	if !handler.Enabled(e.context(), e.level()) { // the level may have changed while e was throttled
+		return
+	}
+
 	message := cmp.Or(messages[e.Kind], string(e.Kind))
 	if e.isFailedRelease() {
 		message = "release not confirmed"
@@ -180,7 +197,10 @@ func (l *eventLogger) write(e Event, skipped int) {
 	addIf(e.Validity != 0, slog.Duration("validity", e.Validity))
 	addIf(e.Position != 0, slog.Int("position", e.Position))
 	addIf(e.Count != 0, slog.Int("count", e.Count))
-	addIf(skipped != 0, slog.Int("skipped", skipped))
 
-	l.logger().LogAttrs(e.context(), e.level(), "redlatch: "+message, attrs...)
+	var source [1]uintptr
+	runtime.Callers(1, source[:])
+	record := slog.NewRecord(e.Time, e.level(), "redlatch: "+message, source[0])
+	record.AddAttrs(append(attrs, extra...)...)
+	_ = handler.Handle(e.context(), record) // slog.Logger ignores this error too
 }

@@ -37,13 +37,15 @@ func TestCombineCallsAllObserversInOrderDespiteAPanic(t *testing.T) {
 // A logBuffer collects log records as lines of text.
 type logBuffer struct {
 	mu    sync.Mutex
-	lines []string
+	lines []string // without their time
+	times []string
 }
 
 func (b *logBuffer) Write(record []byte) (int, error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	_, withoutTime, _ := strings.Cut(strings.TrimSpace(string(record)), " ")
+	stamp, withoutTime, _ := strings.Cut(strings.TrimSpace(string(record)), " ")
+	b.times = append(b.times, stamp)
 	b.lines = append(b.lines, withoutTime)
 	return len(record), nil
 }
@@ -104,9 +106,11 @@ func TestLogWritesOnlyTheFieldsThatAreSet(t *testing.T) {
 func TestLogThrottlesSimilarEvents(t *testing.T) {
 	fake.Run(t, func(t *testing.T) {
 		log, buffer := newLog(slog.LevelWarn)
+		lostAt := time.Now().UTC()
+		const summary = `level=WARN msg="redlatch: lease lost" token=%d at=2000-01-01T00:00:00.000Z skipped=%d`
 		loseLeases := func(count int64) {
 			for token := range count {
-				log(observe.Event{Kind: observe.Lost, Token: token + 1, Node: -1})
+				log(observe.Event{Kind: observe.Lost, Time: lostAt, Token: token + 1, Node: -1})
 			}
 		}
 
@@ -118,13 +122,27 @@ func TestLogThrottlesSimilarEvents(t *testing.T) {
 		want.Equal(t, "lines for unrelated events", len(buffer.take()), 10)
 
 		fake.Sleep(10 * time.Second)
-		want.Equal(t, "summary", buffer.take(), []string{`level=WARN msg="redlatch: lease lost" token=100 skipped=94`})
+		want.Equal(t, "summary", buffer.take(), []string{fmt.Sprintf(summary, 100, 94)})
 		loseLeases(2)
 		fake.Sleep(20 * time.Second)
-		want.Equal(t, "summary", buffer.take(), []string{`level=WARN msg="redlatch: lease lost" token=2 skipped=1`})
+		want.Equal(t, "summary", buffer.take(), []string{fmt.Sprintf(summary, 2, 1)})
 
 		loseLeases(100)
 		want.Equal(t, "lines at the start of the next burst", len(buffer.take()), 5)
+	})
+}
+
+func TestThrottledRecordHasTheTimeOfItsEvent(t *testing.T) {
+	fake.Run(t, func(t *testing.T) {
+		log, buffer := newLog(slog.LevelWarn)
+		for range 6 { // the last is throttled
+			log(observe.Event{Kind: observe.Lost, Time: time.Now().UTC()})
+			fake.Sleep(time.Second)
+		}
+		want.Equal(t, "lines before the period has ended", len(buffer.take()), 5)
+
+		fake.Sleep(time.Minute)
+		want.Equal(t, "times of the later lines", buffer.times[5:], []string{"time=2000-01-01T00:00:05.000Z"})
 	})
 }
 
