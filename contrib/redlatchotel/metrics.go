@@ -139,7 +139,8 @@ func (g group) option(extra ...attribute.KeyValue) metric.MeasurementOption {
 func nodeOption(index int, addr string) metric.MeasurementOption {
 	attrs := []attribute.KeyValue{attribute.Int("lock.node.index", index)}
 	if addr != "" {
-		attrs = append(attrs, attribute.String("server.address", addr))
+		// The conventional server.address must be a host alone, but addr may have a port, or be a list.
+		attrs = append(attrs, attribute.String("lock.node.address", validUTF8(addr)))
 	}
 	return metric.WithAttributes(attrs...)
 }

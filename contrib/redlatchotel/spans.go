@@ -1,7 +1,9 @@
 package redlatchotel
 
 import (
+	"errors"
 	"sync"
+	"unicode/utf8"
 
 	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/codes"
@@ -79,6 +81,10 @@ func (s *spans) recordLease(e observe.Event, g group) {
 }
 
 func markFailed(span trace.Span, e observe.Event, description string) {
-	span.RecordError(e.Err, trace.WithTimestamp(e.Time))
+	err := e.Err
+	if err != nil && !utf8.ValidString(err.Error()) { // other errors keep their type, which the span records
+		err = errors.New(validUTF8(err.Error()))
+	}
+	span.RecordError(err, trace.WithTimestamp(e.Time))
 	span.SetStatus(codes.Error, description)
 }

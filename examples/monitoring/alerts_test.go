@@ -213,7 +213,11 @@ func TestAlertsMatchIncidents(t *testing.T) {
 				query: `group by (alertname, lock_type, lock_name) (count_over_time(ALERTS{alertstate="firing"}[1d]))`,
 				want:  map[string]float64{},
 			}
-			checks := []check{everFired, {at: end, query: `ALERTS{alertstate="firing", severity="page"}`}}
+			checks := []check{
+				everFired,
+				{at: end, query: `ALERTS{alertstate="firing", severity="page"}`},
+				{at: end, query: `count_over_time(ALERTS{alertname=~".*NodeDown", lock_node_address=""}[1d])`},
+			}
 			for _, a := range incident.want {
 				everFired.want[a.labels()] = 1
 				checks = append(checks, check{

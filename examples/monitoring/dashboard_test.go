@@ -75,6 +75,7 @@ func TestPanelsShowWhatHappened(t *testing.T) {
 		{trouble, "Lost leases and failed releases", 0, "lock_loss_reason", "deadline", 2, 6},
 		{trouble, "Lost leases and failed releases", 1, "lock_loss_reason", "", 1, 4},
 		{trouble, "Nodes down", 0, "lock_node_index", "2", 2, 2},
+		{trouble, "Nodes down", 0, "lock_node_address", "redis-2:6379", 2, 2},
 	}
 
 	queries := panelQueries(t)
