@@ -141,6 +141,7 @@ func (c *container) create(ctx context.Context) error {
 	if !c.engine.hostNetwork {
 		// Listen on the container's own interface, and publish the port on our loopback interface.
 		req.Cmd = append(req.Cmd, "--bind", "0.0.0.0", "--port", "6379", "--protected-mode", "no")
+		req.ExposedPorts = []string{"6379/tcp"} // otherwise testcontainers-go publishes the ports that the image exposes
 		req.HostConfigModifier = func(host *mobycontainer.HostConfig) {
 			binding := network.PortBinding{HostIP: netip.MustParseAddr("127.0.0.1"), HostPort: strconv.Itoa(c.spec.port)}
 			host.PortBindings = network.PortMap{network.MustParsePort("6379/tcp"): {binding}}

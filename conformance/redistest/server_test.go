@@ -2,6 +2,7 @@ package redistest
 
 import (
 	"errors"
+	"path/filepath"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -60,6 +61,7 @@ func testKillAndRestart(t *testing.T, s *Server) {
 // Docker Desktop and rootless engines publish ports instead of sharing the host's network.
 func TestContainerWorksWithPublishedPort(t *testing.T) {
 	needKind(t, containerKind)
+	image := imageWithoutExposedPorts(t)
 	original := findEngine
 	t.Cleanup(func() { findEngine = original })
 	findEngine = func() (engine, error) {
@@ -68,10 +70,22 @@ func TestContainerWorksWithPublishedPort(t *testing.T) {
 		return found, err
 	}
 
-	testKillAndRestart(t, Start(t, 1, &Config{Kind: containerKind, AppendOnly: true})[0])
+	testKillAndRestart(t, Start(t, 1, &Config{Kind: Containers, Image: image, AppendOnly: true})[0])
 	if _, err := openCluster(t.Context(), &Config{Kind: containerKind}); !errors.Is(err, errUnsupported) {
 		t.Errorf("openCluster = %v; want errUnsupported", err)
 	}
+}
+
+// imageWithoutExposedPorts copies the files of the default image into a new one.
+func imageWithoutExposedPorts(t *testing.T) Image {
+	source := Start(t, 1, &Config{Kind: containerKind, Image: Redis80})[0].instance.(*container).name
+	archive := filepath.Join(t.TempDir(), "image.tar")
+	docker(t, "export", "--output", archive, source)
+
+	image := "127.0.0.1/redlatch/unexposed:" + source
+	docker(t, "import", "--change", `ENTRYPOINT ["redis-server"]`, "--change", "WORKDIR /data", archive, image)
+	t.Cleanup(func() { docker(t, "rmi", image) })
+	return Image(image)
 }
 
 func TestRestartLosesDataByDefault(t *testing.T) {
