@@ -22,6 +22,9 @@ const (
 // name is not valid. That name may have a schema, as in "app.fences", but no quotes. At REPEATABLE READ and above, the
 // error can also be SQLSTATE 40001; then start the transaction again, under the same lease.
 //
+// PostgreSQL refuses a lock's name that has a NUL byte or invalid UTF-8, or more than about 2,700 bytes after
+// compression. The error is then the server's.
+//
 // All holders of a lock must use one table, so give the schema if their search_path can differ.
 //
 // After any error, tx has been rolled back. Your own Rollback then fails with sql.ErrTxDone or pgx.ErrTxClosed, so do
