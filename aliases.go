@@ -105,6 +105,7 @@ var (
 	ErrDeadlock    = core.ErrDeadlock    // Lock would wait for a lease in its own context
 	ErrInvalid     = core.ErrInvalid     // an option or argument is wrong
 	ErrClosed      = core.ErrClosed      // the provider, or a node's client, has been closed
+	ErrNotReleased = core.ErrNotReleased // from Close or Shutdown: locks may stay taken until they expire
 )
 
 // WithoutLeases returns a child of ctx that carries no leases. See [core.WithoutLeases].

@@ -51,6 +51,10 @@ var (
 	// Redis client has.
 	ErrClosed = errors.New("closed")
 
+	// ErrNotReleased means that a provider has closed although too few nodes had confirmed the release of
+	// some locks. Other clients may have to wait until those expire. The error's message names them.
+	ErrNotReleased = errors.New("not released")
+
 	// ErrNoReply is wrapped by a [NodeError] when the node did not reply in time.
 	ErrNoReply = errors.New("no reply")
 )

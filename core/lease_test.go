@@ -80,8 +80,8 @@ func TestLeaseContextHasTheValuesButNotTheLifetimeOfItsParent(t *testing.T) {
 	if _, ok := ctx.Deadline(); ok {
 		t.Error("the context has its parent's deadline")
 	}
-	want.Equal(t, "leases", len(core.LeaseBackends(ctx)), 1)
-	want.Equal(t, "leases after WithoutLeases", len(core.LeaseBackends(core.WithoutLeases(ctx))), 0)
+	want.Equal(t, "leases", len(slices.Collect(core.LeaseBackends(ctx))), 1)
+	want.Equal(t, "leases after WithoutLeases", len(slices.Collect(core.LeaseBackends(core.WithoutLeases(ctx)))), 0)
 }
 
 func TestFirstCauseEndsEverythingThatDependsOnALease(t *testing.T) {
@@ -160,7 +160,7 @@ func TestRunResult(t *testing.T) {
 			backend.release = func() error { return tt.releaseErr }
 			lease := backend.lease
 			err := lease.Run(t.Context(), func(ctx context.Context) error {
-				if len(core.LeaseBackends(ctx)) != 1 || ctx.Err() != nil {
+				if len(slices.Collect(core.LeaseBackends(ctx))) != 1 || ctx.Err() != nil {
 					t.Error("the context does not carry the live lease")
 				}
 				return tt.fnErr
@@ -230,14 +230,10 @@ func TestLeaseChecksItsDeadlineBeforeItIsUsed(t *testing.T) {
 	}
 }
 
-func TestContextCarriesEachLiveLeaseOnce(t *testing.T) {
-	outer, member, ended := newStub(t.Context()), newStub(t.Context()), newStub(t.Context())
-	ctx := ended.lease.Bind(outer.lease.Bind(outer.lease.Context()))
-	ctx = core.JoinLeases(ctx, member.lease).Context()
-	ended.end(core.ErrReleased)
+func TestContextCarriesOuterLeasesAndMembers(t *testing.T) {
+	outer, member := newStub(t.Context()), newStub(t.Context())
+	ctx := core.JoinLeases(outer.lease.Context(), member.lease).Context()
 
-	backends := core.LeaseBackends(ctx)
-	want.Equal(t, "backends, including the group", len(backends), 3)
-	want.Equal(t, "has the member", slices.Contains(backends, core.LeaseBackend(member)), true)
-	want.Equal(t, "has the outer lease", slices.Contains(backends, core.LeaseBackend(outer)), true)
+	backends := slices.Collect(core.LeaseBackends(ctx))
+	want.Equal(t, "the member and the outer lease", slices.Equal(backends, []core.LeaseBackend{member, outer}), true)
 }

@@ -3,6 +3,8 @@ package engine
 import (
 	"context"
 	"fmt"
+	"iter"
+	"slices"
 
 	"github.com/redlatch/redlatch/core"
 )
@@ -19,14 +21,28 @@ func (r *Resource) CheckDeadlock(ctx context.Context) error {
 	return nil
 }
 
-// leasesIn returns the live leases that ctx carries on the same lock as r.
+// leasesIn returns the live leases that ctx carries on the same lock as r. Each appears once.
 func (r *Resource) leasesIn(ctx context.Context) (own []*lockLease) {
-	for _, backend := range core.LeaseBackends(ctx) {
-		if lease, ok := backend.(*lockLease); ok && r.SameLock(lease.held.resource) {
+	for lease := range lockLeasesIn(ctx, r.SameLock) {
+		if !slices.Contains(own, lease) {
 			own = append(own, lease)
 		}
 	}
 	return own
+}
+
+// lockLeasesIn yields the live leases that ctx carries on the locks that match, some perhaps more than once. It
+// examines only those, because a context may carry thousands of others.
+func lockLeasesIn(ctx context.Context, matches func(*Resource) bool) iter.Seq[*lockLease] {
+	return func(yield func(*lockLease) bool) {
+		for backend := range core.LeaseBackends(ctx) {
+			lease, ok := backend.(*lockLease)
+			isWanted := ok && matches(lease.held.resource) && lease.lease.Context().Err() == nil
+			if isWanted && !yield(lease) {
+				return
+			}
+		}
+	}
 }
 
 // hasRoomBeside reports whether r can be acquired while the given leases on the same lock are held.

@@ -183,7 +183,7 @@ func TestCloseReportsAFailedReleaseBesideARunningFunction(t *testing.T) {
 		w.lock(p.Mutex("idle"))
 		w.eachNode((*node).Pause)
 
-		w.wantError(p.Close(), errNode, redlatch.ErrNoReply, context.DeadlineExceeded)
+		w.wantError(p.Close(), errNode, redlatch.ErrNoReply, redlatch.ErrNotReleased, context.DeadlineExceeded)
 	})
 }
 
@@ -192,7 +192,7 @@ func TestCloseDoesNotMistakeAHungReleaseForARunningFunction(t *testing.T) {
 		job := w.runFor(lease, time.Second)
 		w.eachNode((*node).Pause)
 
-		w.wantNoError(p.Close())
+		w.wantError(p.Close(), redlatch.ErrNotReleased)
 		w.wantWaiting(job)
 	})
 }
@@ -244,6 +244,138 @@ func TestShutdownWaitsForLeasesAndRefusesNewOnes(t *testing.T) {
 
 		w.release(lease)
 		w.wantNoError(shutdown.result(noDelay))
+		w.wantNoKeys()
+	})
+}
+
+// shutDownInside calls Shutdown while work runs under the lock "outer", and checks that it waits for the work.
+func (w *world) shutDownInside(p *process, work func(ctx context.Context)) {
+	var shutdown *waiter
+	w.wantNoError(redlatch.Do(w.ctx, p.Mutex("outer"), func(ctx context.Context) error {
+		shutdown = w.inBackground(func() error { return p.Shutdown(w.ctx) })
+		work(ctx)
+		w.wantWaiting(shutdown)
+		return nil
+	}))
+	w.wantNoError(shutdown.result(fewRoundTrips))
+}
+
+func TestShutdownServesTheInnerLocksOfHolders(t *testing.T) {
+	runAllKinds(t, func(w *world, k kind) {
+		p, other := w.newProcess(), w.newProcess()
+		rival, otherOuter := w.lock(k.rival(other)), w.lock(other.Mutex("other outer"))
+		w.shutDownInside(p, func(ctx context.Context) {
+			time.AfterFunc(time.Second, func() { w.release(rival) })
+			w.wantNoError(redlatch.Do(ctx, k.lock(p), doNothing))
+			w.wantNoError(redlatch.Do(ctx, redlatch.Within(k.lock(p), 0), doNothing))
+
+			all, err := redlatch.LockAll(ctx, k.lock(p), p.Mutex("other"))
+			w.mustSucceed(err)
+			w.release(all)
+
+			w.wantError(errorOf(k.lock(p).TryLock(redlatch.WithoutLeases(ctx))), redlatch.ErrClosed)
+			w.wantError(errorOf(k.lock(p).TryLock(otherOuter.Context())), redlatch.ErrClosed)
+		})
+	})
+}
+
+func TestShutdownServesTheOwnedLocksOfHolders(t *testing.T) {
+	runOn1And3(t, func(w *world) {
+		p := w.newProcess()
+		w.shutDownInside(p, func(ctx context.Context) {
+			record, err := p.owned().Acquire(ctx, "alice", time.Minute, nil)
+			w.mustSucceed(err)
+			time.Sleep(fewRoundTrips)
+			took := timed(func() { w.wantHeldBy(errorOf(p.owned().Acquire(ctx, "alice", time.Minute, nil)), record, true) })
+			wantBetween(w, "the wait for the owner's own lock", took, 0, maxPoll)
+
+			w.wantNoError(errorOf(p.owned().Renew(ctx, "alice", time.Minute)))
+			w.wantNoError(p.owned().Release(ctx, "alice"))
+		})
+		w.wantNotLocked()
+	})
+}
+
+func TestShutdownEndsAWaitOnceItsOuterLeasesHaveEnded(t *testing.T) {
+	runAllKinds(t, func(w *world, k kind) {
+		w.lock(k.rival(w.newProcess()))
+		p := w.newProcess()
+		first, second := w.lock(p.Mutex("first")), w.lock(p.Mutex("second"))
+		ctx := context.WithoutCancel(second.Bind(first.Context()))
+		inner := w.waitFor(func(context.Context) (*redlatch.Lease, error) { return k.lock(p).Lock(ctx) })
+
+		shutdown := w.inBackground(func() error { return p.Shutdown(w.ctx) })
+		w.release(second)
+		w.wantWaiting(inner, shutdown)
+		w.release(first)
+		w.wantError(inner.result(noDelay), redlatch.ErrClosed)
+		w.wantNoError(shutdown.result(fewRoundTrips))
+	})
+}
+
+func TestLockThatIsGrantedDuringShutdownIsReleased(t *testing.T) {
+	runAllKinds(t, func(w *world, k kind) {
+		p := w.newProcess()
+		p.inject("acquire", once, delayReply(100*ms))
+		call := w.waitFor(k.lock(p).TryLock)
+
+		w.mustSucceed(p.Shutdown(w.withTimeout(time.Second)))
+		w.wantError(call.result(noDelay), redlatch.ErrClosed)
+	})
+}
+
+func TestCloseNamesTheLocksThatStayTaken(t *testing.T) {
+	closedClient := failWith(redlatch.ErrClosed)
+	for name, tt := range map[string]struct {
+		failure    fault
+		deadNodes  int
+		isLost     bool
+		closeAfter time.Duration
+		staysTaken bool
+	}{
+		"outage":            {failure: failWith(errRefused), deadNodes: 2, staysTaken: true},
+		"closed client":     {failure: closedClient, deadNodes: 3, staysTaken: true},
+		"one node of three": {failure: failWith(errRefused), deadNodes: 1},
+		"expired":           {failure: failWith(errRefused), deadNodes: 3, closeAfter: expiry - 4*time.Second},
+		"lost":              {failure: closedClient, deadNodes: 3, isLost: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			runKinds(t, quorumKinds, func(w *world, k kind) {
+				p := w.newProcess()
+				lease := w.lock(k.lock(p))
+				if tt.isLost {
+					w.mustSucceed(lease.HoldAtMost(time.Second))
+				}
+				time.Sleep(5 * time.Second)
+				for _, c := range p.conns[:tt.deadNodes] {
+					c.inject("release", always, tt.failure)
+				}
+				_ = lease.Release(w.ctx)
+				time.Sleep(tt.closeAfter)
+
+				var err error
+				wantBetween(w, "the time that Shutdown took", timed(func() { err = p.Shutdown(w.ctx) }), 0, fewRoundTrips)
+				if !tt.staysTaken {
+					w.wantNoError(err)
+					return
+				}
+				w.wantError(err, redlatch.ErrNotReleased)
+				w.wantMessage(err, `["m"]`)
+				w.wantBusy(k.rival(w.newProcess()))
+			}, 3)
+		})
+	}
+}
+
+func TestCloseDoesNotNameALockThatItsLastTryReleases(t *testing.T) {
+	runAllKinds(t, func(w *world, k kind) {
+		p := w.newProcess()
+		lease := w.lock(k.lock(p))
+		endOutage := p.inject("release", always, failWith(errRefused))
+		w.wantError(lease.Release(w.ctx), errNode)
+
+		endOutage()
+		w.wantNoError(p.Close())
 		w.wantNoKeys()
 	})
 }
