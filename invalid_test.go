@@ -5,17 +5,22 @@ package redlatch_test
 import (
 	"context"
 	"errors"
+	"runtime"
+	"strings"
 	"testing"
 	"time"
 
 	"github.com/redlatch/redlatch"
 	"github.com/redlatch/redlatch/admin"
+	"github.com/redlatch/redlatch/core/engine"
 	"github.com/redlatch/redlatch/election"
 	"github.com/redlatch/redlatch/internal/testkit/fake"
 	"github.com/redlatch/redlatch/internal/testkit/want"
 )
 
 const reservedName = "m{m}:redlatch:state"
+
+var longName = strings.Repeat("é", engine.MaxKeySize/2+1)
 
 var badTTL = redlatch.LockOptions{TTL: -1}
 
@@ -47,19 +52,22 @@ func TestEveryOperationOnAnInvalidLockFails(t *testing.T) {
 		work := func(context.Context) error { panic("the function was called") }
 
 		for message, invalid := range map[string]redlatch.Locker{
-			`mutex "m{m}:redlatch:state"`:     locks.Mutex(reservedName).With(goodTTL),
-			`rw "m{m}:redlatch:state"`:        locks.RWMutex(reservedName).RLocker(),
-			`semaphore "m{m}:redlatch:state"`: locks.Semaphore(reservedName, 1).Locker(),
-			"TTL is -1ns":                     m.With(badTTL).With(goodTTL),
-			"Expiry is 1ns":                   locks.RWMutex("m").With(redlatch.LockOptions{Expiry: 1}).RLocker(),
-			"the limit is 0":                  locks.Semaphore("s", 0).With(goodTTL).LockerN(1),
-			"cannot acquire 2 permits":        locks.Semaphore("s", 1).LockerN(2),
-			"the hold time is 0s":             redlatch.HoldAtLeast(m, 0),
-			"30ns; it must be at least 1ms":   redlatch.HoldAtLeast(m, 30),
-			"at most 8760h":                   redlatch.HoldAtMost(m, 9000*time.Hour),
-			"the Locker is nil":               redlatch.WaitForReady(nil),
-			`lock "": invalid`:                redlatch.Within((*redlatch.Mutex)(nil), 0),
-			`lock "m": invalid`:               redlatch.HoldAtMost(m, -1),
+			`mutex "m{m}:redlatch:state"`:                            locks.Mutex(reservedName).With(goodTTL),
+			`rw "m{m}:redlatch:state"`:                               locks.RWMutex(reservedName).RLocker(),
+			`semaphore "m{m}:redlatch:state"`:                        locks.Semaphore(reservedName, 1).Locker(),
+			`éé...": invalid configuration: its key has 16386 bytes`: locks.Mutex(longName).With(goodTTL),
+			`rw "éé`:                        locks.RWMutex(longName).With(goodTTL).RLocker(),
+			`semaphore "éé`:                 locks.Semaphore(longName, 2).With(goodTTL).LockerN(2),
+			"TTL is -1ns":                   m.With(badTTL).With(goodTTL),
+			"Expiry is 1ns":                 locks.RWMutex("m").With(redlatch.LockOptions{Expiry: 1}).RLocker(),
+			"the limit is 0":                locks.Semaphore("s", 0).With(goodTTL).LockerN(1),
+			"cannot acquire 2 permits":      locks.Semaphore("s", 1).LockerN(2),
+			"the hold time is 0s":           redlatch.HoldAtLeast(m, 0),
+			"30ns; it must be at least 1ms": redlatch.HoldAtLeast(m, 30),
+			"at most 8760h":                 redlatch.HoldAtMost(m, 9000*time.Hour),
+			"the Locker is nil":             redlatch.WaitForReady(nil),
+			`lock "": invalid`:              redlatch.Within((*redlatch.Mutex)(nil), 0),
+			`lock "m": invalid`:             redlatch.HoldAtMost(m, -1),
 		} {
 			wrapped := redlatch.WaitForReady(redlatch.Within(redlatch.HoldAtLeast(invalid, time.Second), time.Second))
 			for _, l := range []redlatch.Locker{invalid, wrapped} {
@@ -76,6 +84,40 @@ func TestEveryOperationOnAnInvalidLockFails(t *testing.T) {
 				}
 			}
 		}
+	})
+}
+
+func TestHugeNameIsRefusedWithoutACopy(t *testing.T) {
+	ctx, locks, name := t.Context(), newForbiddenProvider(t), strings.Repeat("x", 20<<20)
+	var before, after runtime.MemStats
+	runtime.ReadMemStats(&before)
+
+	mutex, ownedLock := locks.Mutex(name), locks.OwnedLock(name)
+	for _, err := range []error{
+		errorOf(redlatch.LockAll(ctx, redlatch.HoldAtMost(mutex, time.Second), mutex)),
+		errorOf(locks.Semaphore(name, 1).Available(ctx)),
+		admin.Revoke(ctx, mutex, "id"),
+		errorOf(ownedLock.Acquire(ctx, "owner", time.Second, nil)),
+		errorOf(ownedLock.Renew(ctx, "owner", time.Second)),
+		errorOf(ownedLock.Get(ctx)),
+		ownedLock.Release(ctx, "owner"),
+	} {
+		want.ErrorIs(t, err, redlatch.ErrInvalid)
+	}
+
+	runtime.ReadMemStats(&after)
+	want.Equal(t, "the name was copied", after.TotalAlloc-before.TotalAlloc >= uint64(len(name)), false)
+}
+
+func TestKeyOfTheLargestSizeIsValid(t *testing.T) {
+	fake.Run(t, func(t *testing.T) {
+		locks, err := redlatch.New(&redlatch.Options{KeyPrefix: "p"}, fake.NewNode())
+		want.NoError(t, err)
+		defer locks.Close()
+
+		name := strings.Repeat("x", engine.MaxKeySize)
+		want.NoError(t, errorOf(locks.Mutex(name[1:]).TryLock(t.Context())))
+		want.ErrorIs(t, errorOf(locks.Mutex(name).TryLock(t.Context())), redlatch.ErrInvalid)
 	})
 }
 

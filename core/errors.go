@@ -44,7 +44,7 @@ var (
 	ErrDeadlock = errors.New("deadlock")
 
 	// ErrInvalid means that the program is wrong: an option or argument is out of range, a lock's
-	// name is reserved, or the list of nodes is unusable.
+	// name is reserved or too long, or the list of nodes is unusable.
 	ErrInvalid = errors.New("invalid configuration")
 
 	// ErrClosed means that the provider has been closed or, inside a [NodeError], that the node's
