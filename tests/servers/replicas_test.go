@@ -13,6 +13,7 @@ import (
 
 	"github.com/redlatch/redlatch"
 	"github.com/redlatch/redlatch/adapters/goredis"
+	"github.com/redlatch/redlatch/admin"
 	"github.com/redlatch/redlatch/conformance/redistest"
 	"github.com/redlatch/redlatch/internal/tuning"
 )
@@ -57,6 +58,40 @@ func TestUnacknowledgedWritesDoNotCount(t *testing.T) {
 			t.Errorf("the lease ended with %q, want ErrLost because of NOREPLICAS", cause)
 		}
 	})
+}
+
+// From Redis 7.2, WAIT returns at once on a connection that has written nothing. Each call here has a new one.
+func TestRepeatedRevocationWaitsForReplicas(t *testing.T) {
+	t.Parallel()
+	servers := startServers(t, 2, nil)
+	primary, replica := servers[0], servers[1]
+	connect := func() redlatch.Locker {
+		return goRedisClient.connect(t, withMinReplicas(1), primary.endpoint()).Mutex("job")
+	}
+	primary.do(t, "SET", "job", "holder", "EX", 3600)
+	replica.follow(t, primary)
+	redistest.Do(t, replica.Pause)
+
+	for _, step := range []struct {
+		name   string
+		revoke func(context.Context, redlatch.Locker, string) error
+		stored string
+	}{
+		{"Revoke", admin.Revoke, "revoked:holder"},
+		{"a second Revoke", admin.Revoke, "revoked:holder"},
+		{"RevokeNow", admin.RevokeNow, ""},
+		{"a second RevokeNow", admin.RevokeNow, ""},
+	} {
+		if err := step.revoke(testContext(t), connect(), "holder"); !mentions(err, "NOREPLICAS") {
+			t.Errorf("%s: got error %v, want NOREPLICAS", step.name, err)
+		}
+		if got := primary.control.Get(t.Context(), "job").Val(); got != step.stored {
+			t.Errorf("after %s, the primary has %q, want %q", step.name, got, step.stored)
+		}
+	}
+	if keys := primary.control.Keys(t.Context(), "job*").Val(); len(keys) > 0 {
+		t.Errorf("the keys %q are left", keys)
+	}
 }
 
 // Each WAIT keeps a pooled connection until it times out.

@@ -8,5 +8,5 @@ local stateTTL = tonumber(ARGV[3]) -- ttl plus the token retention
 local token = tonumber(ARGV[4])    -- 0 if the holder has none
 
 replace(id, id, math.max(ttl, timeLeft(id)))
-if stateKey then keepState(token, stateTTL) end
+if stateKey then keepState(token, stateTTL) end -- the write for WAIT, if an owned lock's replace makes none
 return OK
