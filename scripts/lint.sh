@@ -2,13 +2,13 @@
 # Runs the linters, and checks the go.mod files and the generated code. It needs luacheck.
 source "$(dirname "$0")/lib.sh"
 
-golangci_lint=$(tool github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v2.15.0)
+golangci_lint=github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v2.15.0
 scratch=$(mktemp -d)
 trap 'rm -rf "$scratch"' EXIT
 
 lint_module() {
 	go mod tidy -diff || fail "run make tidy"
-	"$golangci_lint" run --allow-serial-runners --show-stats=false
+	go run "$golangci_lint" run --allow-serial-runners --show-stats=false
 }
 
 root_has_no_dependencies() {
@@ -29,6 +29,8 @@ for module in $(modules); do
 done
 for module in $(published_modules); do
 	step "$module" env GOOS=linux GOARCH=arm go vet ./... # finds constants that overflow a 32-bit int
+	step "$module" env GOOS=darwin GOARCH=arm64 go vet ./...
+	step "$module" env GOOS=windows GOARCH=amd64 go vet ./...
 done
 step . find_visible -name '*.lua' -exec luacheck --quiet --no-color {} +
 step . root_has_no_dependencies

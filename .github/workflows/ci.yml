@@ -15,7 +15,7 @@ env:
 jobs:
   lint:
     runs-on: ubuntu-24.04
-    timeout-minutes: 15
+    timeout-minutes: 30
     steps:
       - uses: actions/checkout@v7
       - uses: actions/setup-go@v7
@@ -24,29 +24,6 @@ jobs:
           cache-dependency-path: '**/go.sum'
       - run: sudo apt-get update && sudo apt-get install --no-install-recommends lua-check spin
       - run: make -k lint demo spec
-
-  vet:
-    strategy:
-      fail-fast: false
-      matrix:
-        goos: [darwin, windows]
-    runs-on: ubuntu-24.04
-    timeout-minutes: 15
-    steps:
-      - uses: actions/checkout@v7
-      - uses: actions/setup-go@v7
-        with:
-          go-version-file: go.work
-          cache-dependency-path: '**/go.sum'
-      - name: Vet each published module
-        env:
-          GOOS: ${{ matrix.goos }}
-        run: |
-          source scripts/lib.sh
-          for module in $(published_modules); do
-            step "$module" go vet ./...
-          done
-          summarize_steps
 
   test:
     runs-on: ubuntu-24.04
