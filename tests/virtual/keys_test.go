@@ -181,7 +181,7 @@ const (
 )
 
 func TestSemaphoreLeavesASetWithLowScoresAlone(t *testing.T) {
-	for name, score := range map[string]string{"a count": "12", "negative": "-1", "a time in seconds": "4000000000"} {
+	for name, score := range map[string]string{"a count": "12", "negative": "-1", "a time in seconds": "4000000001"} {
 		runNamed(t, name, 1, func(w *world) { w.wantSetLeftAlone(score, hexDigits, "not a time in milliseconds") })
 	}
 }
