@@ -180,7 +180,8 @@ func TestListFailsIfAHeldSemaphoreHasAForeignMember(t *testing.T) {
 	sh := newShell(t, 1)
 	locks := sh.provider(redlatch.Options{TokenRetention: time.Hour})
 	addForeignMember := func(name string) {
-		check(t, sh.redis().ZAdd(t.Context(), sh.prefix+name, redis.Z{Score: 1, Member: "request"}).Err())
+		member := redis.Z{Score: float64(time.Now().UnixMilli()), Member: "request"} // as in a sliding window
+		check(t, sh.redis().ZAdd(t.Context(), sh.prefix+name, member).Err())
 	}
 
 	// The application has taken over a key that was a semaphore.
@@ -193,7 +194,7 @@ func TestListFailsIfAHeldSemaphoreHasAForeignMember(t *testing.T) {
 
 	sh.hold("-c2 --expiry 1h pool")
 	addForeignMember("pool")
-	sh.run(`redlatch ls`).expect(69, `semaphore "pool"`, "WRONGTYPE", "it has holders")
+	sh.run(`redlatch ls`).expect(69, `semaphore "pool"`, "WRONGTYPE", "it is in use")
 	sh.run(`redlatch ls --type mutex`).expect(0)
 }
 

@@ -137,7 +137,7 @@ func (a *app) renewCommand() *cobra.Command {
 	f.addOwner(cmd)
 	f.addTTL(cmd)
 
-	cmd.RunE = a.withSession(func(ctx context.Context, s *session, args []string) error {
+	cmd.RunE = a.withStoredLocks(func(ctx context.Context, s *session, args []string) error {
 		if f.owner == "" {
 			return errNoOwner
 		}
@@ -162,7 +162,7 @@ func (a *app) unlockCommand() *cobra.Command {
 	force := cmd.Flags().Bool("force", false, "release the lock whoever owns it")
 	cmd.MarkFlagsMutuallyExclusive("owner", "force")
 
-	cmd.RunE = a.withSession(func(ctx context.Context, s *session, args []string) (err error) {
+	cmd.RunE = a.withStoredLocks(func(ctx context.Context, s *session, args []string) (err error) {
 		lock, record := s.ownedLock(args[0]), owned.Record{Owner: f.owner}
 		switch {
 		case *force:

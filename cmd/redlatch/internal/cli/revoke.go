@@ -44,7 +44,7 @@ func (a *app) askCommand() *cobra.Command {
 	}
 	lockType := addTypeFlag(cmd)
 
-	cmd.RunE = a.withSession(func(ctx context.Context, s *session, args []string) error {
+	cmd.RunE = a.withStoredLocks(func(ctx context.Context, s *session, args []string) error {
 		snapshots, err := s.lookUp(ctx, *lockType, args[0])
 		if err != nil {
 			return err
@@ -86,7 +86,7 @@ func (a *app) revokeCommand() *cobra.Command {
 	holder := cmd.Flags().String("holder", "", "the holder's ID, or its label or owner if that is unambiguous")
 	now := cmd.Flags().Bool("now", false, "free the lock at once, at the risk of two holders")
 
-	cmd.RunE = a.withSession(func(ctx context.Context, s *session, args []string) error {
+	cmd.RunE = a.withStoredLocks(func(ctx context.Context, s *session, args []string) error {
 		snapshots, err := s.lookUp(ctx, *lockType, args[0])
 		if err != nil {
 			return err

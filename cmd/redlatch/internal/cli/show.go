@@ -22,7 +22,7 @@ func (a *app) showCommand() *cobra.Command {
 	lockType := addTypeFlag(cmd)
 	withData := cmd.Flags().Bool("data", false, "also print the data that is stored with an owned lock")
 
-	cmd.RunE = a.withSession(func(ctx context.Context, s *session, args []string) error {
+	cmd.RunE = a.withStoredLocks(func(ctx context.Context, s *session, args []string) error {
 		snapshots, err := s.lookUp(ctx, *lockType, args[0])
 		switch {
 		case err != nil:
@@ -161,7 +161,7 @@ It polls the nodes, so it misses changes that are undone within --interval.`,
 	var interval time.Duration
 	cmd.Flags().Var(newDuration(&interval, time.Second), "interval", "the time between polls")
 
-	cmd.RunE = a.withSession(func(ctx context.Context, s *session, args []string) error {
+	cmd.RunE = a.withStoredLocks(func(ctx context.Context, s *session, args []string) error {
 		if interval < minInterval {
 			return fmt.Errorf("--interval is %v; it must be at least %v", interval, minInterval)
 		}
