@@ -1,7 +1,4 @@
-// Package workers runs functions on goroutines that are reused.
-//
-// A new goroutine starts with a small stack, and has to grow it several times on its way through a
-// Redis client. On a fast network that costs a tenth of a round trip.
+// Package workers runs functions on other goroutines.
 package workers
 
 import (
@@ -11,7 +8,10 @@ import (
 	"github.com/redlatch/redlatch/internal/tuning"
 )
 
-// A Pool is an unbounded set of goroutines. It is safe for concurrent use.
+// A Pool is an unbounded set of goroutines that are reused. It is safe for concurrent use.
+//
+// A new goroutine starts with a small stack, and has to grow it several times on its way through a
+// Redis client. On a fast network that costs a tenth of a round trip.
 type Pool struct {
 	ctx   context.Context
 	tasks chan func()
