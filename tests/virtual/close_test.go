@@ -367,6 +367,16 @@ func TestCloseNamesTheLocksThatStayTaken(t *testing.T) {
 	}
 }
 
+func TestCloseDoesNotNameALockThatExpiresDuringItsRelease(t *testing.T) {
+	runAllKinds(t, func(w *world, k kind) {
+		p := w.newProcess()
+		lease := w.lock(w.withTTL(k.lock(p), time.Second))
+		w.eachNode((*node).Pause)
+		w.wantError(lease.Release(w.canceled()), context.Canceled)
+		w.wantNoError(p.Close())
+	})
+}
+
 func TestCloseDoesNotNameALockThatItsLastTryReleases(t *testing.T) {
 	runAllKinds(t, func(w *world, k kind) {
 		p := w.newProcess()
