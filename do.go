@@ -21,10 +21,9 @@ import (
 //     own error, if there was one, but matches [context.Canceled] only if the caller has canceled ctx.
 //   - Anything else, including nil, is what fn returned.
 //
-// If a server loses the lock during short work, Do may not notice, and can return nil: the lock may pass to another
-// goroutine without a release, or the release may have to be sent twice. In the second case, Do misses the loss if a
-// rival has already released the lock, or if the server has loaded older data. It returns a false ErrLost if a server
-// comes back empty during the release; see [core.Lease.Release]. To check, use DoWithLease and end fn with
+// If a server loses the lock during short work, Do may not notice, and can return nil. For example, a release that is
+// sent twice misses the loss if a rival has already released, or if the server has loaded older data. It can also report
+// a false loss if the server comes back empty; see [core.Lease.Release]. To check, use DoWithLease and end fn with
 // [core.Lease.Confirm].
 //
 // A release that fails is retried in the background and reported to the observer, but is not an error of Do.

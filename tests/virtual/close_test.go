@@ -327,17 +327,17 @@ func TestLockThatIsGrantedDuringShutdownIsReleased(t *testing.T) {
 func TestCloseNamesTheLocksThatStayTaken(t *testing.T) {
 	closedClient := failWith(redlatch.ErrClosed)
 	for name, tt := range map[string]struct {
-		failure    fault
-		deadNodes  int
-		isLost     bool
-		closeAfter time.Duration
-		staysTaken bool
+		failure             fault
+		deadNodes           int
+		isLost              bool
+		holdFor, closeAfter time.Duration
+		staysTaken          bool
 	}{
-		"outage":            {failure: failWith(errRefused), deadNodes: 2, staysTaken: true},
+		"outage":            {failure: failWith(errRefused), deadNodes: 2, holdFor: 2 * expiry, staysTaken: true},
 		"closed client":     {failure: closedClient, deadNodes: 3, staysTaken: true},
 		"one node of three": {failure: failWith(errRefused), deadNodes: 1},
-		"expired":           {failure: failWith(errRefused), deadNodes: 3, closeAfter: expiry - 4*time.Second},
-		"lost":              {failure: closedClient, deadNodes: 3, isLost: true},
+		"expired":           {failure: failWith(errRefused), deadNodes: 3, closeAfter: expiry},
+		"lost":              {failure: closedClient, deadNodes: 3, isLost: true, holdFor: cadence},
 	} {
 		t.Run(name, func(t *testing.T) {
 			runKinds(t, quorumKinds, func(w *world, k kind) {
@@ -346,7 +346,7 @@ func TestCloseNamesTheLocksThatStayTaken(t *testing.T) {
 				if tt.isLost {
 					w.mustSucceed(lease.HoldAtMost(time.Second))
 				}
-				time.Sleep(5 * time.Second)
+				time.Sleep(tt.holdFor)
 				for _, c := range p.conns[:tt.deadNodes] {
 					c.inject("release", always, tt.failure)
 				}
@@ -365,6 +365,17 @@ func TestCloseNamesTheLocksThatStayTaken(t *testing.T) {
 			}, 3)
 		})
 	}
+}
+
+func TestCloseNamesALockThatWasGrantedToACanceledCall(t *testing.T) {
+	runKinds(t, allKinds, func(w *world, k kind) {
+		p := w.newProcess()
+		p.inject("acquire", once, delayReply(100*ms))
+		p.inject("release", always, failWith(errRefused))
+		_, _ = k.lock(p).TryLock(w.withTimeout(50 * ms))
+		time.Sleep(time.Second)
+		w.wantError(p.Close(), redlatch.ErrNotReleased)
+	}, 1)
 }
 
 func TestCloseDoesNotNameALockThatExpiresDuringItsRelease(t *testing.T) {
