@@ -5,6 +5,8 @@ package main
 import (
 	"fmt"
 	"net"
+	"os"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -141,6 +143,17 @@ func TestListFailsIfALockHasMovedToANewPrimary(t *testing.T) {
 	c.run(`redlatch ls none`).expect(69, "only 16383 of")
 }
 
+// documentedRights returns the rules of the Redis user in docs/running.md, with those of the given rows of its table.
+func documentedRights(t *testing.T, rows ...string) string {
+	page, err := os.ReadFile("../../docs/running.md")
+	check(t, err)
+	rights := string(regexp.MustCompile(`ACL SETUSER redlatch (.*)`).FindSubmatch(page)[1])
+	for _, row := range rows {
+		rights += " " + string(regexp.MustCompile(regexp.QuoteMeta(row) + " \\| `(\\+.*)`").FindSubmatch(page)[1])
+	}
+	return strings.NewReplacer(`\|`, "|", "&app:redlatch:*", "").Replace(rights) // Redis 6.0 has no channel patterns
+}
+
 func setUser(t *testing.T, rules string, servers ...*redis.Client) {
 	t.Helper()
 	command := []any{"ACL", "SETUSER", "redlatch"}
@@ -150,6 +163,13 @@ func setUser(t *testing.T, rules string, servers ...*redis.Client) {
 	for _, server := range servers {
 		check(t, server.Do(t.Context(), command...).Err())
 	}
+}
+
+func TestListWorksWithTheDocumentedRights(t *testing.T) {
+	c := startTestCluster(t)
+	rights := documentedRights(t, "go-redis on a Cluster", "`redlatch ls`")
+	setUser(t, strings.ReplaceAll(rights, "app:", c.prefix), c.shards...)
+	c.withNodes("redis+cluster://redlatch:secret@"+c.servers[0].Addr()).run(`redlatch ls`).expect(0, lockOfShard...)
 }
 
 func TestListRefusesOneShardButNotAStandaloneServer(t *testing.T) {
