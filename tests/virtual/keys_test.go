@@ -230,7 +230,10 @@ func (w *world) wantSetLeftAlone(score, member, reason string) {
 }
 
 func TestSemaphoreRemovesEveryFormOfExpiredPermit(t *testing.T) {
-	for _, id := range []string{hexDigits, hexDigits + ":web-1/47", hexDigits + "::a b:é", foreignID, "a_b.c_" + foreignID} {
+	for _, id := range []string{
+		hexDigits, hexDigits + ":web-1/47", hexDigits + "::a b:é", // ours
+		foreignID, "a_b.c_" + foreignID, hexDigits + "_1_" + hexDigits, // .NET's
+	} {
 		runNamed(t, id, 1, func(w *world) {
 			n, p := w.nodes[0], w.newProcess()
 			for _, prefix := range []string{"", "reserved:", "revoked:", "released:", "#2:", "#1000:revoked:"} {
