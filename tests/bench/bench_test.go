@@ -51,7 +51,8 @@ func TestEveryFeatureIsMeasured(t *testing.T) {
 	b := startBench(t)
 	_, postgresErr := findPostgres()
 	_, flockErr := exec.LookPath("flock")
-	if err := errors.Join(postgresErr, flockErr); err != nil && os.Getenv("CI") == "" {
+	_, timeErr := exec.LookPath("time")
+	if err := errors.Join(postgresErr, flockErr, timeErr); err != nil && os.Getenv("CI") == "" {
 		t.Skip(err)
 	}
 

@@ -21,6 +21,7 @@ type feature struct {
 	ours        prepareFunc
 	alternative prepareFunc // what a user would pick instead; nil if there is nothing comparable
 
+	isCommand         bool // its work is done in other processes
 	usesPostgres      bool // it waits for PostgreSQL rather than for Redis
 	dependsOnAdapters bool // it gains from the optional methods of an adapter
 }
@@ -33,8 +34,8 @@ var allFeatures = []feature{
 	{name: "Fenced transaction, 1 lock", size: 1, ours: commitFenced, alternative: commitPlain, usesPostgres: true},
 	{name: "Election, 3 candidates", size: 3, ours: handOverLeadership, dependsOnAdapters: true},
 	{name: "`Inspect`, 100 holders", size: 100, ours: inspect},
-	{name: "`run`, 1 job at a time", size: 1, ours: runJobs, alternative: flockJobs},
-	{name: "`ls`, 1,000 locks", size: 1000, ours: listLocks},
+	{name: "`run`, 1 job at a time", size: 1, ours: runJobs, alternative: flockJobs, isCommand: true},
+	{name: "`ls`, 1,000 locks", size: 1000, ours: listLocks, isCommand: true},
 }
 
 // These are the ways in which a feature is measured.
@@ -104,7 +105,7 @@ func (b *bench) compareFeatures(ctx context.Context, features []feature) string 
 		rows = append(rows, []string{
 			f.name, latency(loopback, atUsualSize), latency(delayed, atUsualSize),
 			latency(loopback, withTwoMethods), latency(delayed, withTwoMethods),
-			growth(loopback, medianLatency), growth(delayed, medianLatency), growth(loopback, memoryPerCall),
+			growth(loopback, medianLatency), growth(delayed, medianLatency), growth(loopback, bytesPerCall),
 		})
 	}
 	return markdownTable([]string{
@@ -169,10 +170,14 @@ func timeFeature(ctx context.Context, j job, _ lockFunc) error {
 	runtime.ReadMemStats(&after)
 
 	memory := float64(after.TotalAlloc-before.TotalAlloc) / float64(len(latencies))
-	if commandMemory := s.commandMemory.Load(); commandMemory > 0 {
-		memory = float64(commandMemory) / float64(len(latencies)+1)
+	if f.isCommand {
+		s.weighsCommands = true // this slows the call down, so it is not timed
+		if err := call(); err != nil {
+			return err
+		}
+		memory = float64(s.commandBytes.Load())
 	}
-	return report(sample{medianLatency: microseconds(quantile(latencies, 0.5)), memoryPerCall: memory})
+	return report(sample{medianLatency: microseconds(quantile(latencies, 0.5)), bytesPerCall: memory})
 }
 
 // runQuietly runs cmd, and puts its output into the error if it fails.

@@ -1,5 +1,5 @@
 // Bench compares redlatch with other lock libraries and with the bare Redis clients. It needs Unix and
-// redis-server, and takes about 50 minutes. The section "features" also needs PostgreSQL and flock.
+// redis-server, and takes about 50 minutes. The section "features" also needs PostgreSQL, flock and GNU time.
 // docs/benchmarks.md describes the method.
 //
 //	go run . -only latency,throughput   # print two sections

@@ -5,12 +5,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"os/exec"
 	"path/filepath"
 	"strconv"
 	"sync/atomic"
-	"syscall"
 	"time"
 
 	"github.com/bsm/redislock"
@@ -34,7 +32,9 @@ type setup struct {
 	redisAddr, postgresAddr string
 	locks                   *redlatch.Provider
 
-	commandMemory atomic.Int64 // the sum of the peak resident sizes of the commands that have run
+	// While weighsCommands is set, each command adds its peak resident size to commandBytes.
+	weighsCommands bool
+	commandBytes   atomic.Int64
 }
 
 func newSetup(ctx context.Context, f feature, j job) (s *setup, err error) {
@@ -77,14 +77,23 @@ func (s *setup) lockNames(ctx context.Context, names []string) (*redlatch.Lease,
 
 // command runs a program, and returns its output.
 func (s *setup) command(ctx context.Context, program string, args ...string) ([]byte, error) {
-	cmd := exec.CommandContext(ctx, program, args...)
-	cmd.Stderr = os.Stderr
-	output, err := cmd.Output()
-	if err != nil {
-		return nil, fmt.Errorf("%s: %w", cmd, err)
+	if s.weighsCommands {
+		// GNU time is small. For a child of this process, Linux would report at least this process's own size.
+		program, args = "time", append([]string{"-f", "%M", program}, args...)
 	}
-	usage := cmd.ProcessState.SysUsage().(*syscall.Rusage)
-	s.commandMemory.Add(int64(usage.Maxrss))
+	var stderr bytes.Buffer
+	cmd := exec.CommandContext(ctx, program, args...)
+	cmd.Stderr = &stderr
+	output, err := cmd.Output()
+
+	if err == nil && s.weighsCommands {
+		var kilobytes int64
+		_, err = fmt.Sscan(stderr.String(), &kilobytes)
+		s.commandBytes.Add(kilobytes << 10)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w: %s", cmd, err, &stderr)
+	}
 	return output, nil
 }
 

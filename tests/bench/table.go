@@ -25,7 +25,7 @@ const (
 	fewestGrants        metric = "fewest grants"
 	bytesPerLease       metric = "bytes per lease"
 	serverBytesPerLease metric = "server bytes per lease"
-	memoryPerCall       metric = "memory per call"
+	bytesPerCall        metric = "bytes per call"
 	goroutinesPerLease  metric = "goroutines per lease"
 )
 
