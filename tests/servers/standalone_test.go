@@ -1,6 +1,7 @@
 package servers_test
 
 import (
+	"context"
 	"crypto/tls"
 	"errors"
 	"fmt"
