@@ -64,7 +64,7 @@ func (c *call) checkError(err error, expected ...error) {
 		c.violated(RuleAPI, "the provider is open, but the error is: %v", err)
 	case blamesNodes && errors.Is(err, redlatch.ErrNotAcquired):
 		c.violated(RuleAPI, "the error blames both the nodes and another client: %v", err)
-	case blamesNodes && !blamesContext && c.phase.NodesWork:
+	case (blamesNodes || errors.Is(err, redlatch.ErrNotReleased)) && !blamesContext && c.phase.NodesWork:
 		c.violated(RuleAvailability, "the nodes are healthy, but the error is: %v", err)
 	}
 }

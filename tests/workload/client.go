@@ -148,7 +148,7 @@ func (w *worker) shutDownProvider(ctx context.Context, p *provider) bool {
 	p.markDraining()
 	c := w.newCall(ctx, "Shutdown", p)
 	err := p.Shutdown(ctx)
-	if c.checkError(err); err != nil {
+	if c.checkError(err, redlatch.ErrNotReleased); err != nil {
 		return false
 	}
 	p.closed.Store(true)
@@ -166,7 +166,7 @@ func (w *worker) closeProvider(p *provider) {
 	if deadline := c.start.Add(w.config.Options.Timeout); p.hasRunFunctionSince(deadline) {
 		c.deadline = deadline
 	}
-	c.checkError(err, redlatch.ErrLost)
+	c.checkError(err, redlatch.ErrLost, redlatch.ErrNotReleased)
 	c.checkReturnedBy(c.start.Add(w.maxCallTime()))
 	p.closed.Store(true)
 }
