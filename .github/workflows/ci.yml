@@ -61,7 +61,7 @@ jobs:
         run: |
           sudo apt-get update
           sudo apt-get install --no-install-recommends redis-server nutcracker postgresql prometheus \
-            mariadb-server-core mariadb-client-core docker-registry lua5.4 luajit
+            mariadb-server-core mariadb-client-core docker-registry lua5.4 luajit time
       - uses: actions/setup-go@v7
         with:
           go-version-file: go.work
