@@ -197,7 +197,7 @@ func TestSemaphoreLeavesASetWithOtherMembersAlone(t *testing.T) {
 		"too few digits":      hexDigits[1:],
 		"capital digits":      strings.ToUpper(hexDigits),
 		"only our prefixes":   "#2:revoked:job",
-		"a time for a PID":    "user_" + pastScore + "_" + hexDigits,
+		"a time for a PID":    "user_1800000000_" + hexDigits,
 		"more than .NET's ID": foreignID + "0",
 	} {
 		runNamed(t, name, 1, func(w *world) { w.wantSetLeftAlone(pastScore, member, "not a permit") })
