@@ -10,11 +10,11 @@ import (
 	"github.com/redlatch/redlatch/core/engine"
 )
 
-// A soleType is a mutex or a reader-writer lock that cannot be acquired while its name is held as the other of these
-// types. The two do not exclude each other, although users of flock expect that.
+// A typeCheckedLock is a mutex or a reader-writer lock that cannot be acquired while its name is held as the other of
+// these types. The two do not exclude each other, although users of flock expect that.
 //
 // Each job checks while it holds its own lock, so of two that start together, at least one finds the other.
-type soleType struct {
+type typeCheckedLock struct {
 	redlatch.Locker
 	other redlatch.Locker
 
@@ -22,34 +22,34 @@ type soleType struct {
 	otherKey string
 }
 
-// refuseOtherType wraps lock, which is the job's, in a soleType.
+// refuseOtherType wraps lock, which is the job's, in a typeCheckedLock.
 func (s *session) refuseOtherType(j *job, lock redlatch.Locker) redlatch.Locker {
 	switch {
 	case j.permits > 0: // a limit on the readers may well have their name
 		return lock
 	case j.read || j.write:
-		return soleType{lock, s.locks.Mutex(j.name), "stateKey"}
+		return typeCheckedLock{lock, s.locks.Mutex(j.name), "stateKey"}
 	default:
-		return soleType{lock, s.locks.RWMutex(j.name), "holdersKey"}
+		return typeCheckedLock{lock, s.locks.RWMutex(j.name), "holdersKey"}
 	}
 }
 
-func (t soleType) Lock(ctx context.Context) (*redlatch.Lease, error) {
-	return t.acquire(ctx, t.Locker.Lock)
+func (l typeCheckedLock) Lock(ctx context.Context) (*redlatch.Lease, error) {
+	return l.acquire(ctx, l.Locker.Lock)
 }
 
-func (t soleType) TryLock(ctx context.Context) (*redlatch.Lease, error) {
-	return t.acquire(ctx, t.Locker.TryLock)
+func (l typeCheckedLock) TryLock(ctx context.Context) (*redlatch.Lease, error) {
+	return l.acquire(ctx, l.Locker.TryLock)
 }
 
-func (t soleType) acquire(
+func (l typeCheckedLock) acquire(
 	ctx context.Context, lock func(context.Context) (*redlatch.Lease, error),
 ) (*redlatch.Lease, error) {
 	lease, err := lock(ctx)
 	if err != nil {
 		return nil, err
 	}
-	if err := t.checkOther(ctx); err != nil {
+	if err := l.checkOther(ctx); err != nil {
 		_ = lease.Release(ctx) // the monitor reports a failure
 		return nil, err
 	}
@@ -57,13 +57,13 @@ func (t soleType) acquire(
 }
 
 // checkOther returns an error if the other lock is held, or if the nodes cannot tell.
-func (t soleType) checkOther(ctx context.Context) error {
+func (l typeCheckedLock) checkOther(ctx context.Context) error {
 	// Inspect copies the value of a mutex's key, which may be the application's, and large.
-	if exists, err := t.otherKeyExists(ctx); err != nil || !exists {
+	if exists, err := l.otherKeyExists(ctx); err != nil || !exists {
 		return err
 	}
 
-	state, err := admin.Inspect(ctx, t.other)
+	state, err := admin.Inspect(ctx, l.other)
 	switch {
 	case isWrongType(err): // the key is a semaphore's, or the application's
 		return nil
@@ -79,12 +79,12 @@ func (t soleType) checkOther(ctx context.Context) error {
 }
 
 // otherKeyExists asks a majority of the nodes, and reports whether any of them has the key.
-func (t soleType) otherKeyExists(ctx context.Context) (bool, error) {
-	resource, err := engine.Resolve(t.other)
+func (l typeCheckedLock) otherKeyExists(ctx context.Context) (bool, error) {
+	resource, err := engine.Resolve(l.other)
 	if err != nil {
 		return false, err
 	}
-	script := resource.Spec().Kind.Script(fmt.Sprintf("return redis.call('EXISTS', %s)", t.otherKey))
+	script := resource.Spec().Kind.Script(fmt.Sprintf("return redis.call('EXISTS', %s)", l.otherKey))
 	results, err := resource.Run(ctx, engine.RunRequest{Script: script, ReadOnly: true})
 	return slices.ContainsFunc(results, func(r engine.Result) bool { return r.Value == int64(1) }), err
 }
