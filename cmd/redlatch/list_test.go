@@ -169,7 +169,25 @@ func TestListWorksWithTheDocumentedRights(t *testing.T) {
 	c := startTestCluster(t)
 	rights := documentedRights(t, "go-redis on a Cluster", "`redlatch ls`")
 	setUser(t, strings.ReplaceAll(rights, "app:", c.prefix), c.shards...)
-	c.withNodes("redis+cluster://redlatch:secret@"+c.servers[0].Addr()).run(`redlatch ls`).expect(0, lockOfShard...)
+	sh := c.withNodes("redis+cluster://redlatch:secret@" + c.servers[0].Addr())
+	sh.run(`redlatch ls`).expect(0, lockOfShard...)
+
+	setUser(t, "-cluster +cluster|slots", c.shards...) // Redis 6 cannot remove a subcommand
+	sh.run(`redlatch ls`).expect(69, "NOPERM", "grant", "+cluster|nodes").without("--cluster check")
+}
+
+func TestListCountsAReplicaAsAFailedNode(t *testing.T) {
+	sh := newShell(t, 2)
+	replica := startServer(t)
+	host, port, _ := net.SplitHostPort(deadAddr)
+	check(t, replica.Do(t.Context(), "REPLICAOF", host, port).Err())
+	sh.withNodes(replica.Options().Addr).run(`redlatch ls`).expect(69, "a replica of "+deadAddr, "leads to the primary")
+
+	// The replica may have been the holder's second node.
+	sh.withNodes(sh.nodes[0]).hold("--label web job")
+	sh.withNodes(sh.nodes[0], sh.nodes[1], replica.Options().Addr).run(`redlatch ls`).
+		expect(0, "ignoring node 2", "possibly held by web")
+	sh.withNodes(sh.nodes[0], deadAddr, replica.Options().Addr).run(`redlatch ls`).expect(69, "a replica of")
 }
 
 func TestListRefusesOneShardButNotAStandaloneServer(t *testing.T) {
@@ -212,9 +230,15 @@ func TestListFailsIfAHeldSemaphoreHasAForeignMember(t *testing.T) {
 	addForeignMember("former")
 	sh.run(`redlatch ls`).expect(0).without("former")
 
+	// Only its queue shows that this one is in use.
+	queue := keys.SiblingPrefix(sh.prefix+"awaited") + "permits:queue"
+	check(t, sh.redis().ZAdd(t.Context(), queue, redis.Z{Member: 1}).Err())
+	addForeignMember("awaited")
+	sh.run(`redlatch ls awaited`).expect(69, `semaphore "awaited"`, "it is in use")
+
 	sh.hold("-c2 --expiry 1h pool")
 	addForeignMember("pool")
-	sh.run(`redlatch ls`).expect(69, `semaphore "pool"`, "WRONGTYPE", "it is in use")
+	sh.run(`redlatch ls pool`).expect(69, `semaphore "pool"`, "WRONGTYPE", "it is in use")
 	sh.run(`redlatch ls --type mutex`).expect(0)
 }
 

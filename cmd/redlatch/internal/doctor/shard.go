@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/rand"
 	"fmt"
+	"net"
 
 	"github.com/redis/go-redis/v9"
 
@@ -11,16 +12,29 @@ import (
 	"github.com/redlatch/redlatch/internal/keys"
 )
 
-// CheckNotShard fails if server is one of a cluster's several shards, or if its user may not find that out.
-func CheckNotShard(ctx context.Context, server *redis.Client, keyPrefix string) error {
-	info, err := server.Info(ctx, "cluster").Result()
+// CheckHasAllKeys fails if server is one of a cluster's several shards, or if INFO says that it is a replica. Even a
+// replica that seems to be in sync can be far behind.
+func CheckHasAllKeys(ctx context.Context, server *redis.Client, keyPrefix string) error {
+	reply, err := server.Info(ctx).Result()
 	if err != nil && failure.Reply(err) == "" { // another command would only wait for the server again
 		return err
 	}
-	if parseFields(info)["cluster_enabled"] == "0" {
-		return nil
-	}
 
+	info := parseFields(reply)
+	if info["cluster_enabled"] != "0" {
+		if err := checkNotShard(ctx, server, keyPrefix); err != nil {
+			return err
+		}
+	}
+	if info["role"] == "slave" {
+		return fmt.Errorf("this server is a replica of %s, and may lack locks; check that the URL leads to the primary, "+
+			"or try again after a failover", net.JoinHostPort(info["master_host"], info["master_port"]))
+	}
+	return nil
+}
+
+// checkNotShard fails if server is one of a cluster's several shards, or if its user may not find that out.
+func checkNotShard(ctx context.Context, server *redis.Client, keyPrefix string) error {
 	switch err := tryOtherSlots(ctx, server, keyPrefix); {
 	case isFromCluster(err):
 		return fmt.Errorf("this server is part of a cluster, so use redis+cluster://HOST:PORT: %w", err)

@@ -1,9 +1,16 @@
 package scan
 
 import (
+	"context"
 	"maps"
 	"slices"
+	"strings"
 	"testing"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/redlatch/redlatch/conformance/redistest"
+	"github.com/redlatch/redlatch/internal/testkit/testenv"
 )
 
 // claimsOf returns the claims of a server whose own line in CLUSTER NODES ends with slots.
@@ -17,16 +24,17 @@ func sorted(slots slotSet) []int { return slices.Sorted(maps.Keys(slots)) }
 
 func TestClaimsAreReadFromTheServersOwnLine(t *testing.T) {
 	for _, tt := range []struct {
-		slots       string
-		owned, kept []int
+		slots           string
+		owned, destined []int
 	}{
 		{"", nil, nil},
 		{"0 2-4 16383", []int{0, 2, 3, 4, 16383}, []int{0, 2, 3, 4, 16383}},
 		{"1-2 [2->-9b] [7-<-8c]", []int{1, 2}, []int{1, 7}},
 		{"x 1-x -1 5-3 16384 0-99999999999 [", nil, nil},
 	} {
-		if got := claimsOf(tt.slots); !slices.Equal(sorted(got.owned), tt.owned) || !slices.Equal(sorted(got.kept), tt.kept) {
-			t.Errorf("for %q, got %v; want the owned slots %v and the kept slots %v", tt.slots, got, tt.owned, tt.kept)
+		got := claimsOf(tt.slots)
+		if !slices.Equal(sorted(got.owned), tt.owned) || !slices.Equal(sorted(got.destined), tt.destined) {
+			t.Errorf("for %q, got %v; want the owned slots %v and the destined slots %v", tt.slots, got, tt.owned, tt.destined)
 		}
 	}
 }
@@ -63,5 +71,21 @@ func TestSlotIsCoveredOnlyIfNoKeyCanBeMissed(t *testing.T) {
 		if c.covered[7] != tt.isCovered {
 			t.Errorf("%s: covered is %t", tt.name, c.covered[7])
 		}
+	}
+}
+
+func TestScanFailsIfASlotLeavesMeanwhile(t *testing.T) {
+	testenv.ChooseServers()
+	cluster := redis.NewClusterClient(&redis.ClusterOptions{Addrs: redistest.Addrs(redistest.StartCluster(t, nil))})
+	defer cluster.Close()
+
+	err := scanCluster(t.Context(), cluster, func(ctx context.Context, primary *redis.Client) error {
+		if parseClaims(primary.ClusterNodes(ctx).Val()).owned[0] {
+			return primary.ClusterDelSlots(ctx, 0).Err()
+		}
+		return nil
+	})
+	if err == nil || !strings.Contains(err.Error(), "could scan only") {
+		t.Errorf("got the error %v, want one about the missing slot", err)
 	}
 }
