@@ -163,7 +163,8 @@ func TestReportIsRenderedUnderBothLocks(t *testing.T) {
 				t.Errorf("got %v without a permit, want ErrNotAcquired without ErrNotRun", err)
 			}
 
-			time.AfterFunc(time.Second, func() { check(t, shutDown(a)) })
+			// Shutdown lets the inner lock wait, until Close ends that.
+			time.AfterFunc(time.Second, func() { wantMessage(t, shutDown(a), "locks are still in use") })
 			wantMessage(t, renderReport(t.Context(), a, nil), `"renderers": the provider is closed`)
 			return nil
 		}))
