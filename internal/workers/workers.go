@@ -1,4 +1,7 @@
-// Package workers runs functions on other goroutines.
+// Package workers runs functions on goroutines that are reused.
+//
+// A new goroutine starts with a small stack, and has to grow it several times on its way through a
+// Redis client. On a fast network that costs a tenth of a round trip.
 package workers
 
 import (
@@ -8,10 +11,7 @@ import (
 	"github.com/redlatch/redlatch/internal/tuning"
 )
 
-// A Pool is an unbounded set of goroutines that are reused. It is safe for concurrent use.
-//
-// A new goroutine starts with a small stack, and has to grow it several times on its way through a
-// Redis client. On a fast network that costs a tenth of a round trip.
+// A Pool is an unbounded set of goroutines. It is safe for concurrent use.
 type Pool struct {
 	ctx   context.Context
 	tasks chan func()
