@@ -184,6 +184,7 @@ func TestCallerMayReuseItsMemory(t *testing.T) {
 			clear(lockers)
 			members := lease.Members()
 			members[0] = members[1]
+			wantEqual(w, "the first member", lease.Members()[0].Name(), "m")
 			w.wantError(errorOf(redlatch.Within(p.mutex(), timeout).Lock(lease.Context())), redlatch.ErrDeadlock)
 		},
 
