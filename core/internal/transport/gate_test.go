@@ -1,0 +1,218 @@
+//go:build go1.25
+
+package transport_test
+
+import (
+	"context"
+	"errors"
+	"io"
+	"strings"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/redlatch/redlatch/core"
+	"github.com/redlatch/redlatch/core/internal/transport"
+	"github.com/redlatch/redlatch/internal/digest"
+	"github.com/redlatch/redlatch/internal/testkit/want"
+	"github.com/redlatch/redlatch/internal/tuning"
+)
+
+var (
+	gatedScript = workScript.Gated()
+	errRefused  = errors.New("connection refused")
+)
+
+// A cachingServer has been up for an hour, and has a script cache.
+type cachingServer struct {
+	mu          sync.Mutex
+	cache       map[string]bool
+	promotionID string
+	roundTrip   time.Duration
+	hangsUntil  time.Time
+	failures    []error // of the next calls
+}
+
+func newCachingServer() *cachingServer {
+	return &cachingServer{cache: map[string]bool{}, roundTrip: ms}
+}
+
+func (s *cachingServer) change(f func()) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	f()
+}
+
+// failOver replaces the server with one that has no scripts.
+func (s *cachingServer) failOver(promotionID string) {
+	s.change(func() { s.cache, s.promotionID = map[string]bool{}, promotionID })
+}
+
+func (s *cachingServer) failNext(err error) {
+	s.change(func() { s.failures = append(s.failures, err) })
+}
+
+func (s *cachingServer) delay() {
+	s.mu.Lock()
+	delay := max(s.roundTrip, time.Until(s.hangsUntil))
+	s.mu.Unlock()
+	time.Sleep(delay)
+}
+
+func (s *cachingServer) EvalSha(_ context.Context, sha1 string, _, _ []string) (_ any, err error) {
+	s.delay()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if len(s.failures) > 0 {
+		err, s.failures = s.failures[0], s.failures[1:]
+	} else if !s.cache[sha1] {
+		err = core.ErrNoScript
+	}
+	return int64(1), err
+}
+
+func (s *cachingServer) Eval(_ context.Context, source string, _, _ []string) (any, error) {
+	s.delay()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.cache[digest.Of(source)] = true
+	if strings.HasPrefix(source, "-- restart.lua") {
+		return []any{"run", time.Hour.Milliseconds(), int64(0), int64(0), int64(1), s.promotionID}, nil
+	}
+	return int64(1), nil
+}
+
+func callGated(t *testing.T, node *transport.Node) error {
+	c := newCall(t, "key")
+	c.Script = gatedScript
+	return start(node, c).wait().Err
+}
+
+func isHeldBack(t *testing.T, node *transport.Node) bool {
+	return errors.As(callGated(t, node), new(*transport.GracePeriodError))
+}
+
+func TestWhoObservesAGracePeriodAfterAPromotion(t *testing.T) {
+	for name, tt := range map[string]struct {
+		failure     error
+		idle        time.Duration
+		promotionID string
+		isHeldBack  bool
+	}{
+		"the primary has been down":     {errRefused, 0, "id", true},
+		"the cluster has been down":     {errors.New("CLUSTERDOWN The cluster is down"), 0, "id", true},
+		"there was no outage":           {nil, 0, "id", false},
+		"one connection has broken":     {io.EOF, 0, "id", false},
+		"the pool has been full":        {core.ErrPoolExhausted, 0, "id", false},
+		"the outage was a while back":   {errRefused, tuning.MaxRecoveryTime, "id", false},
+		"the server was never promoted": {errRefused, 0, "", false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				server := newCachingServer()
+				node := newNode(t, nil, server)
+				want.NoError(t, callGated(t, node))
+				server.failNext(tt.failure)
+				want.Equal(t, "held back at first", isHeldBack(t, node), false)
+
+				time.Sleep(tt.idle)
+				server.failOver(tt.promotionID)
+				want.NoError(t, callGated(t, newNode(t, nil, server))) // a new client does not end the period for others
+				for range 3 {
+					want.Equal(t, "held back", isHeldBack(t, node), tt.isHeldBack)
+					time.Sleep(tuning.RestartGrace / 3)
+				}
+				want.NoError(t, callGated(t, node))
+			})
+		})
+	}
+}
+
+// Some clients hold a call back until they have found the new primary.
+func TestCallThatOutlastsAFailoverObservesItsGracePeriod(t *testing.T) {
+	const pause = tuning.MaxPlannedPause
+	for hang, isOutage := range map[time.Duration]bool{pause - time.Second: false, pause + time.Second: true} {
+		synctest.Test(t, func(t *testing.T) {
+			server := newCachingServer()
+			node := newNode(t, &core.Options{Timeout: time.Minute}, server)
+			want.NoError(t, callGated(t, node))
+
+			server.failOver("id")
+			server.change(func() { server.hangsUntil = time.Now().Add(hang) })
+			want.Equal(t, "held back after "+hang.String(), isHeldBack(t, node), isOutage)
+			time.Sleep(time.Second) // for the other copies
+		})
+	}
+}
+
+func TestFailedCopyIsAnOutageEvenIfAnotherIsAnswered(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		server := newCachingServer()
+		node := newNode(t, nil, server)
+		want.NoError(t, callGated(t, node))
+
+		server.failOver("id")
+		server.failNext(errRefused)
+		server.change(func() { server.roundTrip = tuning.MinRetransmissionTimeout + 50*ms })
+		want.Equal(t, "held back", isHeldBack(t, node), true)
+		time.Sleep(time.Second)
+	})
+}
+
+func TestFirstCallThatTimesOutIsAnOutage(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		server := newCachingServer()
+		server.hangsUntil = time.Now().Add(time.Minute)
+		node := newNode(t, &core.Options{Timeout: time.Second}, server)
+		want.ErrorIs(t, callGated(t, node), core.ErrNoReply)
+
+		server.failOver("id")
+		server.change(func() { server.hangsUntil = time.Time{} })
+		want.Equal(t, "held back", isHeldBack(t, node), true)
+		time.Sleep(time.Minute)
+	})
+}
+
+func TestPromotionHoldsAClientBackOnlyOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		server := newCachingServer()
+		server.failOver("id")
+		node := newNode(t, nil, server)
+		for _, isFirst := range []bool{true, false} {
+			server.failNext(errRefused)
+			want.ErrorIs(t, callGated(t, node), errRefused)
+			want.Equal(t, "held back", isHeldBack(t, node), isFirst)
+			time.Sleep(time.Hour)
+		}
+	})
+}
+
+func TestPlannedFailoverCostsNothingAtTheNextOutage(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		server := newCachingServer()
+		server.failOver("id")
+		want.NoError(t, callGated(t, newNode(t, nil, server)))
+		time.Sleep(time.Hour)
+
+		other := newNode(t, nil, server)
+		server.failNext(errRefused)
+		want.ErrorIs(t, callGated(t, other), errRefused)
+		want.NoError(t, callGated(t, other))
+	})
+}
+
+func TestNewClientsNeedOneRoundTripOnAPromotedServer(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const roundTrip = 100 * ms
+		server := newCachingServer()
+		server.failOver("id")
+		server.roundTrip = roundTrip
+		opts := &core.Options{Timeout: 3 * roundTrip / 2}
+		want.ErrorIs(t, callGated(t, newNode(t, opts, server)), core.ErrNoReply) // as on any server without the script
+
+		time.Sleep(4 * roundTrip)
+		want.NoError(t, callGated(t, newNode(t, opts, server)))
+		time.Sleep(time.Minute)
+	})
+}
