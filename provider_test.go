@@ -38,6 +38,7 @@ func TestPingAcquiresAndReleasesAReadLock(t *testing.T) {
 		locks := newProvider(t, node)
 		want.NoError(t, locks.Ping(t.Context()))
 		want.Equal(t, "mode", node.Last("acquire").Arg(2), "read")
+		want.Equal(t, "keys", node.Last("acquire").Keys, node.Last("release").Keys) // all have a hash tag
 		want.Equal(t, "released key", node.Last("release").Keys[0], "redlatch-ping{redlatch-ping}:redlatch:rw")
 
 		node.On("acquire", fake.Loading)

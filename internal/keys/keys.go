@@ -43,6 +43,36 @@ func SiblingPrefix(key string) string {
 	}
 }
 
+// A Namer names the keys of one lock. Its siblings share one allocation, because programs create a lock for each
+// request. It must not be copied after its first use.
+type Namer struct {
+	key, prefix string
+	count       int
+	siblings    strings.Builder
+}
+
+// NewNamer returns a Namer for about count keys of the lock with the given key.
+func NewNamer(key string, count int) Namer {
+	return Namer{key: key, prefix: SiblingPrefix(key), count: count}
+}
+
+// Key returns the sibling that ends in group and suffix, or the lock's own key if suffix is empty.
+func (n *Namer) Key(group, suffix string) string {
+	const usualSuffixSize = 16 // a wrong guess only costs memory, or another allocation
+	if suffix == "" {
+		return n.key
+	}
+
+	start := n.siblings.Len()
+	if start == 0 {
+		n.siblings.Grow(n.count * (len(n.prefix) + usualSuffixSize))
+	}
+	n.siblings.WriteString(n.prefix)
+	n.siblings.WriteString(group)
+	n.siblings.WriteString(suffix)
+	return n.siblings.String()[start:]
+}
+
 // Split is the inverse of [SiblingPrefix]. If sibling is SiblingPrefix(key) + suffix, it returns key and suffix.
 func Split(sibling string) (key, suffix string, ok bool) {
 	head, suffix, _ := strings.Cut(sibling, Marker)

@@ -488,6 +488,20 @@ var callerMutants = []mutant{
 		test: "tests/virtual/TestNamesWithAClosingBraceAreCheap",
 	},
 	{
+		rule: "LockAll refuses both kinds of one name before it acquires anything.",
+		file: "lockall.go",
+		from: " && !previous.isRival(m)",
+		to:   "",
+		test: "TestLockAllTellsKindsOfLockApart",
+	},
+	{
+		rule: "Ping names no key without a hash tag.",
+		file: "provider.go",
+		from: "spec.RivalKeys = nil",
+		to:   "",
+		test: "TestPingAcquiresAndReleasesAReadLock",
+	},
+	{
 		rule: "LockAll takes free locks in one round trip.",
 		file: "lockall.go",
 		from: "passesLeft := tuning.LockAllPasses",

@@ -286,9 +286,16 @@ var exclusionMutants = []mutant{
 	{
 		rule: "The shortcut does not admit an ID with a tombstone.",
 		file: "redlock/lua/acquireidle.lua",
-		from: "queueKey, tombstonesKey)",
-		to:   "queueKey)",
+		from: "queueKey, tombstonesKey, rwHoldersKey)",
+		to:   "queueKey, rwHoldersKey)",
 		test: "tests/virtual/TestAcquireShortcutHasTheSameEffect",
+	},
+	{
+		rule: "The shortcut does not grant a mutex whose name is held as a reader-writer lock.",
+		file: "redlock/lua/acquireidle.lua",
+		from: "tombstonesKey, rwHoldersKey)",
+		to:   "tombstonesKey)",
+		test: "tests/virtual/TestMutexesAndReaderWriterLocksCannotShareAName",
 	},
 	{
 		rule: "The shortcut does not repeat a token.",
@@ -310,5 +317,42 @@ var exclusionMutants = []mutant{
 		from: "not tokenWasUsed and ",
 		to:   "",
 		test: "tests/virtual/TestReleaseShortcutHasTheSameEffect",
+	},
+
+	// A mutex and a reader-writer lock with one name.
+	{
+		rule: "A mutex is refused while its name is held as a reader-writer lock.",
+		file: "redlock/lua/mutex.lua",
+		from: "return lastExpiry and",
+		to:   "return false and",
+		test: "tests/virtual/TestMutexesAndReaderWriterLocksCannotShareAName",
+	},
+	{
+		rule: "A reader-writer lock is refused while its name is held as a mutex.",
+		file: "redlock/lua/rwmutex.lua",
+		from: "mutexStateKey) == 2",
+		to:   "mutexStateKey) == 3",
+		test: "tests/virtual/TestMutexesAndReaderWriterLocksCannotShareAName",
+	},
+	{
+		rule: "An expired reader does not refuse a mutex.",
+		file: "redlock/lua/mutex.lua",
+		from: " and tonumber(lastExpiry) > nowMillis()",
+		to:   "",
+		test: "tests/virtual/TestLeftoversOfTheOtherKindRefuseNoLock",
+	},
+	{
+		rule: "One of a mutex's keys alone does not refuse a reader-writer lock.",
+		file: "redlock/lua/rwmutex.lua",
+		from: "mutexStateKey) == 2",
+		to:   "mutexStateKey) > 0",
+		test: "tests/virtual/TestLeftoversOfTheOtherKindRefuseNoLock",
+	},
+	{
+		rule: "An owned lock is refused while its name is held as a reader-writer lock.",
+		file: "core/engine/resource.go",
+		from: "append(acquire, extra)",
+		to:   "append(own, extra)",
+		test: "tests/virtual/TestOwnedLocksAndReaderWriterLocksCannotShareAName",
 	},
 }
