@@ -44,6 +44,7 @@ type Semaphore = semaphore.Semaphore
 //   - [owned.Lock.Renew] sets a new TTL, and [owned.Lock.Release] frees the lock. Both need the same owner.
 //   - [owned.Lock.Get] returns the holder's [owned.Record], and [owned.Lock.ForceRelease] frees the lock whoever
 //     owns it.
+//   - [owned.All] combines several into a set, of which an owner gets all or none.
 type OwnedLock = owned.Lock
 
 // A Locker is what [Do] acquires: a [Mutex], either side of an [RWMutex], permits of a [Semaphore], or a wrapper

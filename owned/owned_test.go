@@ -176,7 +176,7 @@ func TestRefusedAcquireDescribesTheHolder(t *testing.T) {
 
 			want.ErrorIs(t, err, core.ErrNotAcquired)
 			want.Equal(t, "wraps a HeldError", errors.As(err, new(*owned.HeldError)), true)
-			want.Equal(t, "message", fmt.Sprint(err), `redlatch: mutex "m": `+tt.message)
+			want.Equal(t, "message", fmt.Sprint(err), `redlatch: owned lock "m": `+tt.message)
 			want.Equal(t, "attempts", nodes[0].Count("acquire"), tt.attempts)
 		})
 	}

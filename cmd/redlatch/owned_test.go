@@ -57,7 +57,7 @@ func TestLockWaitsForHolder(t *testing.T) {
 	sh.run(`redlatch lock deploy --owner build-2 --ttl 1h --wait 200ms`).expect(75, `held by "build-1"`)
 
 	waiter := sh.start(`redlatch lock deploy --owner build-2 --ttl 1h --wait 1h`)
-	waiter.await(`waiting: mutex "deploy": held by "build-1"`)
+	waiter.await(`waiting: owned lock "deploy": held by "build-1"`)
 	sh.run(`redlatch renew deploy --owner build-1 --ttl 100ms`).expect(0) // and let it expire
 	waiter.wait().expect(0, `locked "deploy" for "build-2"`)
 }

@@ -60,14 +60,14 @@ var callerMutants = []mutant{
 	},
 	{
 		rule: "Each waiter gets its own HeldError.",
-		file: "owned/acquire.go",
+		file: "owned/wait.go",
 		from: "&held), err)",
 		to:   "latest), err)",
 		test: "tests/virtual/TestCallerMayReuseItsMemory",
 	},
 	{
 		rule: "Each HeldError has its own data.",
-		file: "owned/acquire.go",
+		file: "owned/wait.go",
 		from: "slices.Clone(held.Holder.Data)",
 		to:   "slices.Clip(held.Holder.Data)",
 		test: "tests/virtual/TestCallerMayReuseItsMemory",

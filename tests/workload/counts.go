@@ -36,6 +36,7 @@ const (
 	countLeasesClosed    = "leases ended by Close"
 	countShutdowns       = "graceful shutdowns"
 	countOwnedWaits      = "owned locks granted to waiters"
+	countOwnedSets       = "owned sets granted"
 	countOwnedRenewals   = "owned locks renewed"
 	countOwnedReleases   = "owned locks released"
 	countOwnedRecoveries = "owned locks found by a retry"
@@ -48,6 +49,7 @@ var Outcomes = []string{
 	countTimeouts, countOutages, countWaitsClosed, countAvailable, countTTLsLengthened, countTTLsShortened,
 	countLeftToExpire, countMinimumHolds, countReleaseRequests, countExpired, countOverdue, countRevoked, countLost,
 	countLeasesClosed, countShutdowns, countOwnedWaits, countOwnedRenewals, countOwnedReleases, countStaleWrites,
+	countOwnedSets,
 }
 
 // Counts says how often things have happened, by name. It shows that a test has done what it is meant to.

@@ -1,0 +1,156 @@
+package owned
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/redlatch/redlatch/core"
+	"github.com/redlatch/redlatch/internal/failure"
+)
+
+// A Set is several owned locks that are acquired, renewed and released together. Nothing about the set is stored, so
+// each member remains an ordinary [Lock], and the members may be in different slots of a Redis Cluster. A Set is
+// stateless and safe for concurrent use.
+//
+// Its methods work on all members concurrently, so they take about as many round trips as those of a Lock, and have the
+// same errors. The records that they return are in the order of the arguments of [All].
+type Set struct{ locks []*Lock }
+
+// All returns the set of the given locks. It does not contact the nodes. If there are no locks, if one is nil, or if a
+// name is listed twice, every operation returns [core.ErrInvalid] before anything is sent.
+func All(locks ...*Lock) *Set { return &Set{slices.Clone(locks)} }
+
+// TryAcquire acquires all the locks for owner, or none, as [Lock.TryAcquire] does for one. Each gets ttl and data. If
+// any is taken, the error wraps a [*HeldError] that names one of those.
+//
+// After any error, it is safe to call again. A failed call undoes only what it has acquired itself. If the process dies
+// during the call, the locks expire within three times [core.Options].Timeout, unless it dies in the last round trip.
+// Then owner may keep some or all of them for ttl.
+//
+// If owner already holds all the locks, the HeldError has SameOwner and describes the lock that expires first;
+// [Set.Renew] returns all the records. If owner holds only some, it names one of those, without SameOwner. To go on,
+// either release the set and acquire it again, or acquire the missing locks and then renew the set.
+func (s *Set) TryAcquire(ctx context.Context, owner string, ttl time.Duration, data []byte) ([]Record, error) {
+	return s.acquire(ctx, (*acquireCall).try, owner, ttl, data)
+}
+
+// Acquire is like [Set.TryAcquire], but waits for other holders as [Lock.Acquire] does. It does not wait if owner holds
+// any of the locks.
+//
+// Callers whose sets overlap do not deadlock, whatever the order of the locks. A caller waits in the queue of one lock
+// at a time, and keeps others out of the rest for only about 100 ms plus a few round trips. A set can therefore starve
+// if its locks are never free together, which is likelier the larger it is. Give ctx a deadline.
+func (s *Set) Acquire(ctx context.Context, owner string, ttl time.Duration, data []byte) ([]Record, error) {
+	return s.acquire(ctx, (*acquireCall).wait, owner, ttl, data)
+}
+
+// Renew calls [Lock.Renew] for every lock. If owner has lost any of them, the error wraps [ErrNotLocked] or a
+// [*HeldError] for each of those, and nothing else. After any error, the other locks may have been renewed, so release
+// the set if you give up.
+func (s *Set) Renew(ctx context.Context, owner string, ttl time.Duration) ([]Record, error) {
+	if err := s.check(func(l *Lock) error { return errors.Join(l.checkOwner(owner), l.checkTTL(ttl)) }); err != nil {
+		return nil, err
+	}
+
+	records := make([]Record, len(s.locks))
+	gone, failed := splitErrors(concurrently(s.locks, func(i int, l *Lock) (err error) {
+		records[i], err = l.Renew(ctx, owner, ttl)
+		return err
+	}))
+
+	switch {
+	case len(gone) > 0: // trying again cannot help
+		return nil, summarize(gone)
+	case len(failed) > 0:
+		return nil, summarize(failed)
+	default:
+		return records, nil
+	}
+}
+
+// Release calls [Lock.Release] for every lock, and so releases all that owner still holds. The error wraps
+// [ErrNotLocked] or a [*HeldError] for each of the others. It wraps neither while owner may still hold a lock, as after
+// a [core.NodeError]; then call it again.
+func (s *Set) Release(ctx context.Context, owner string) error {
+	if err := s.check(func(l *Lock) error { return errors.Join(l.checkOwner(owner), l.resource.Err()) }); err != nil {
+		return err
+	}
+
+	gone, failed := splitErrors(concurrently(s.locks, func(_ int, l *Lock) error { return l.Release(ctx, owner) }))
+	if len(failed) > 0 { // a caller that ignores ErrNotLocked must not miss these
+		return summarize(failed)
+	}
+	return summarize(gone)
+}
+
+// check returns an error if the set is invalid, or if checkArguments returns one for any lock.
+func (s *Set) check(checkArguments func(*Lock) error) error {
+	if s == nil || len(s.locks) == 0 {
+		return fmt.Errorf("redlatch: owned.All: %w: no locks were given", core.ErrInvalid)
+	}
+
+	isListed := make(map[string]bool, len(s.locks))
+	for i, l := range s.locks {
+		if l == nil || l.resource == nil {
+			return fmt.Errorf("redlatch: owned.All: %w: lock %d is nil or zero", core.ErrInvalid, i)
+		}
+		if err := checkArguments(l); err != nil {
+			return err
+		}
+		if isListed[l.Name()] {
+			return l.invalidf("it is listed twice in owned.All")
+		}
+		isListed[l.Name()] = true
+	}
+	return nil
+}
+
+// concurrently calls f for all items at once, and returns the errors that are not nil, in the order of the items.
+func concurrently[T any](items []T, f func(i int, item T) error) []error {
+	errs := make([]error, len(items))
+	var wg sync.WaitGroup
+	for i, item := range items {
+		if i == len(items)-1 { // a single lock needs no goroutine
+			errs[i] = f(i, item)
+			break
+		}
+		wg.Add(1)
+		go func() {
+			defer wg.Done()
+			errs[i] = f(i, item)
+		}()
+	}
+	wg.Wait()
+	return slices.DeleteFunc(errs, func(err error) bool { return err == nil })
+}
+
+// splitErrors separates the errors which show that the owner does not hold a lock from those that leave it open.
+func splitErrors(errs []error) (gone, failed []error) {
+	for _, err := range errs {
+		if errors.Is(err, ErrNotLocked) || errors.Is(err, core.ErrNotAcquired) {
+			gone = append(gone, err)
+		} else {
+			failed = append(failed, err)
+		}
+	}
+	return gone, failed
+}
+
+// summarize joins the errors of several locks. The message has only the first few, because a set may be large.
+func summarize(errs []error) error {
+	const maxShown = 3
+
+	switch {
+	case len(errs) == 1:
+		return errs[0]
+	case len(errs) <= maxShown:
+		return failure.Join(errs...)
+	default:
+		message := fmt.Sprintf("%v; and %d more", failure.Join(errs[:maxShown]...), len(errs)-maxShown)
+		return failure.WithMessage(errors.Join(errs...), message)
+	}
+}
