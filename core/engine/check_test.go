@@ -3,7 +3,9 @@
 package engine_test
 
 import (
+	"slices"
 	"strconv"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -45,6 +47,48 @@ func TestLeasesAreCheckedInRotation(t *testing.T) {
 		want.Equal(t, "checks", node.Count("check"), 3*tuning.MaxChecksPerInterval)
 		want.Equal(t, "leases checked", len(checked), 3*tuning.MaxChecksPerInterval)
 	})
+}
+
+// A shardedNode has the key "lone" on a shard of its own, once it has moved there.
+type shardedNode struct {
+	*fake.Node
+	hasMoved atomic.Bool
+}
+
+func (n *shardedNode) Route(key string) (string, bool) {
+	return strconv.FormatBool(key == "lone" && n.hasMoved.Load()), true
+}
+
+func TestEveryShardIsCheckedInEveryInterval(t *testing.T) {
+	const others = 400
+	for _, name := range []string{"shard", "slot range", "after a move"} {
+		t.Run(name, func(t *testing.T) {
+			fake.Run(t, func(t *testing.T) {
+				node := &shardedNode{Node: fake.NewNode()}
+				node.hasMoved.Store(name == "shard")
+				var scripter core.Scripter = node
+				if name == "slot range" {
+					scripter = node.Basic()
+				}
+				eng := fake.NewEngine(t, nil, scripter)
+				for i := range others {
+					fake.Lock(t, redlock.NewMutex(eng, "{other}"+strconv.Itoa(i)))
+				}
+				fake.Lock(t, redlock.NewMutex(eng, "lone"))
+
+				fake.Sleep(1500 * ms)
+				node.hasMoved.Store(true)
+				fake.Sleep(others / tuning.MaxChecksPerInterval * time.Second)
+				before := node.Count("check")
+				fake.Sleep(3 * time.Second)
+
+				checks := node.Calls("check")[before:]
+				want.Equal(t, "checks", len(checks), 3*tuning.MaxChecksPerInterval)
+				checks = slices.DeleteFunc(checks, func(c fake.Call) bool { return c.Keys[0] != "lone" })
+				want.Equal(t, "checks of the lone lease", len(checks), 3)
+			})
+		})
+	}
 }
 
 func TestAllLeasesAreCheckedOnceOneIsLost(t *testing.T) {

@@ -155,9 +155,9 @@ var exclusionMutants = []mutant{
 	},
 	{
 		rule: "A check of each lease comes in turn.",
-		file: "core/engine/check.go",
-		from: "e.held.MoveToBack(h.element)",
-		to:   "",
+		file: "core/engine/rotation.go",
+		from: "r.shards[shard].PushBack(h)",
+		to:   "r.shards[shard].PushFront(h)",
 		test: "core/engine/TestLeasesAreCheckedInRotation",
 	},
 	{
