@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"net"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -13,6 +14,7 @@ import (
 	"github.com/redlatch/redlatch"
 	"github.com/redlatch/redlatch/adapters/redigo"
 	"github.com/redlatch/redlatch/core"
+	"github.com/redlatch/redlatch/internal/testkit/proxy"
 )
 
 var ctx = context.Background()
@@ -51,6 +53,39 @@ func TestConnectionToAReplicaIsDiscarded(t *testing.T) {
 		if idle := pool.IdleCount(); idle != wantIdle {
 			t.Errorf("after %q, the pool has %d idle connections, want %d", reply, idle, wantIdle)
 		}
+	}
+}
+
+func TestOneCallRidsThePoolOfClosedConnections(t *testing.T) {
+	const healthy, closed = 3, 200
+	p, err := proxy.Start(serverAddrs(t)[0])
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer p.Close()
+	pool := newPool(p.Addr())
+	pool.MaxIdle = healthy + closed
+	defer pool.Close()
+
+	var conns []redis.Conn
+	for len(conns) < pool.MaxIdle {
+		if len(conns) == closed {
+			p.Cut()
+		}
+		conns = append(conns, pool.Get())
+		if _, err := conns[len(conns)-1].Do("PING"); err != nil {
+			t.Fatal(err)
+		}
+	}
+	for _, conn := range slices.Backward(conns) { // the pool lends the last one first
+		conn.Close()
+	}
+
+	if _, err := redigo.New(pool).Eval(ctx, "return 1", []string{"k"}, nil); err == nil {
+		t.Error("Eval succeeded, although the caller has to know that it may have run twice")
+	}
+	if idle := pool.IdleCount(); idle != healthy {
+		t.Errorf("the pool has %d idle connections, want %d", idle, healthy)
 	}
 }
 
