@@ -21,9 +21,9 @@ import (
 //     own error, if there was one, but matches [context.Canceled] only if the caller has canceled ctx.
 //   - Anything else, including nil, is what fn returned.
 //
-// If a server loses the lock during short work, Do may not notice, and can return nil. For example, a release that is
-// sent twice misses the loss if the server has loaded older data. It can also report a false loss if the server comes
-// back empty; see [core.Lease.Release]. To check, use DoWithLease and end fn with [core.Lease.Confirm].
+// If a server loses the lock during short work, the release finds that out. If the release fails or has to be sent
+// twice, Do can miss the loss and return nil. It can also report a false loss if the server comes back empty; see
+// [core.Lease.Release]. To check, use DoWithLease and end fn with [core.Lease.Confirm].
 //
 // A release that fails is retried in the background and reported to the observer, but is not an error of Do.
 // If ctx has ended, as it does on SIGTERM, Do still waits for the release for as long as healthy nodes need. Closing

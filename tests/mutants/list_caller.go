@@ -280,7 +280,7 @@ var callerMutants = []mutant{
 	{
 		rule: "A lock that expires during its release is not reported as lost.",
 		file: "core/engine/locklease.go",
-		from: "h.resource.engine.now().Until(h.deadline) <= 0",
+		from: "h.resource.engine.now().Until(deadline) <= 0",
 		to:   "false",
 		test: "core/engine/TestLockThatExpiresDuringItsReleaseIsNoLoss",
 	},
@@ -294,8 +294,8 @@ var callerMutants = []mutant{
 	{
 		rule: "The observer gets the outcome of a release that continues in the background.",
 		file: "core/engine/locklease.go",
-		from: "l.releaseCompleted(wait(context.Background()), nil)",
-		to:   "l.releaseCompleted(nil, nil)",
+		from: "l.releaseCompleted(wait(context.Background()), nil, deadline)",
+		to:   "l.releaseCompleted(nil, nil, deadline)",
 		test: "core/engine/TestReleaseOutlivesItsContext",
 	},
 	{
