@@ -502,6 +502,20 @@ var callerMutants = []mutant{
 		test: "TestPingAcquiresAndReleasesAReadLock",
 	},
 	{
+		rule: "A replica does not call a lock free.",
+		file: "admin/lua/inspect.lua",
+		from: "if #holders == 0 and isReplica()",
+		to:   "if false",
+		test: "tests/virtual/TestReplicaDoesNotCallALockFree",
+	},
+	{
+		rule: "A free lock can be inspected on a primary that refuses writes.",
+		file: "admin/lua/inspect.lua",
+		from: " and isReplica() then",
+		to:   " then",
+		test: "tests/virtual/TestFreeLockCanBeInspectedOnAPrimaryThatRefusesWrites",
+	},
+	{
 		rule: "LockAll takes free locks in one round trip.",
 		file: "lockall.go",
 		from: "passesLeft := tuning.LockAllPasses",
