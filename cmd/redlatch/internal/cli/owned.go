@@ -111,7 +111,7 @@ func (a *app) lockCommand() *cobra.Command {
 			})
 		}
 		if err != nil {
-			return err
+			return acquireError(err)
 		}
 		return a.printRecord("locked", args[0], record)
 	})
