@@ -9,6 +9,7 @@ import (
 	"database/sql/driver"
 	"errors"
 	"io"
+	"strings"
 	"testing"
 
 	"github.com/redlatch/redlatch/fence"
@@ -19,7 +20,7 @@ import (
 // are tested on real servers, in examples/fences.
 type server struct {
 	rows     [][]driver.Value // the result of each query
-	affected int64            // the result of each other statement
+	affected int64            // the result of each other statement; if negative, it stores every token
 	failAt   int              // the number of the statement that fails with err, counting from 1
 	err      error
 
@@ -37,7 +38,9 @@ type statement struct {
 }
 
 // newServer returns a server that accepts every token.
-func newServer() *server { return &server{rows: [][]driver.Value{{0, 0}}, affected: 1} }
+func newServer() *server {
+	return &server{rows: [][]driver.Value{{"a", 0, 0}, {"b", 0, 0}, {"c", 0, 0}}, affected: -1}
+}
 
 func (s *server) record(ctx context.Context, text string, args []driver.NamedValue) error {
 	received := statement{text: text}
@@ -54,7 +57,13 @@ func (s *server) record(ctx context.Context, text string, args []driver.NamedVal
 }
 
 func (s *server) ExecContext(ctx context.Context, text string, args []driver.NamedValue) (driver.Result, error) {
-	return driver.RowsAffected(s.affected), s.record(ctx, text, args)
+	affected := s.affected
+	if affected < 0 && strings.Contains(text, "unnest") {
+		affected = int64(strings.Count(args[1].Value.(string), ",") + 1)
+	} else if affected < 0 {
+		affected = 2 * int64(strings.Count(text, "(?, ?, ?)"))
+	}
+	return driver.RowsAffected(affected), s.record(ctx, text, args)
 }
 
 func (s *server) QueryContext(ctx context.Context, text string, args []driver.NamedValue) (driver.Rows, error) {
@@ -78,7 +87,7 @@ type rows struct {
 	end  error
 }
 
-func (r *rows) Columns() []string { return []string{"token", "uses"} }
+func (r *rows) Columns() []string { return []string{"name", "token", "uses"} }
 func (r *rows) Close() error      { return nil }
 
 func (r *rows) Next(row []driver.Value) error {

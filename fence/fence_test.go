@@ -41,22 +41,26 @@ type job struct{ *redlatch.Lease }
 // Processes of different versions share a table, so the meaning of its rows must not change.
 func TestStatements(t *testing.T) {
 	postgres := []statement{{
-		"INSERT INTO app.fences AS stored (name, token) VALUES ($1, $2) " +
+		"INSERT INTO app.fences AS stored (name, token) SELECT name, token FROM " +
+			"unnest($1::text::text[], $2::text::bigint[]) WITH ORDINALITY AS presented (name, token, position) " +
+			"ORDER BY position " +
 			"ON CONFLICT (name) DO UPDATE SET token = excluded.token WHERE stored.token <= excluded.token",
-		[]any{"a", int64(7)},
+		[]any{`{"a"}`, "{7}"},
 	}}
 	mysql := []statement{
 		{"INSERT INTO app.fences (name, token, uses) VALUES (?, 0, 0) ON DUPLICATE KEY UPDATE name = name", []any{"a"}},
-		{"SELECT token, uses FROM app.fences WHERE name = ?", []any{"a"}},
+		{"SELECT name, token, uses FROM app.fences WHERE name IN (?)", []any{"a"}},
 		{
-			"UPDATE app.fences SET token = ?, uses = uses + 1 WHERE name = ? AND token <= ? AND uses = ?",
-			[]any{int64(7), "a", int64(7), int64(3)},
+			"INSERT INTO app.fences (name, token, uses) VALUES (?, ?, ?) ON DUPLICATE KEY UPDATE " +
+				"token = IF(uses = VALUES(uses) AND token <= VALUES(token), VALUES(token), token), " +
+				"uses = IF(uses = VALUES(uses) AND token <= VALUES(token), uses + 1, uses)",
+			[]any{"a", int64(7), int64(3)},
 		},
 	}
 
 	for name, statements := range map[string][]statement{"Postgres": postgres, "Pgx": postgres, "MySQL": mysql} {
 		s := newServer()
-		s.rows = [][]driver.Value{{5, 3}}
+		s.rows = [][]driver.Value{{"a", 5, 3}}
 		want.NoError(t, s.present(t, functions[name], "app.fences", holder))
 		want.Equal(t, "the statements of "+name, s.statements, statements)
 	}
@@ -75,7 +79,7 @@ func TestPostgresRefusesATokenThatItHasNotStored(t *testing.T) {
 func TestMySQLComparesTheTokenWithTheStoredOne(t *testing.T) {
 	for stored, wantErr := range map[int]error{6: nil, 7: nil, 8: fence.ErrStaleToken} {
 		s := newServer()
-		s.rows = [][]driver.Value{{stored, 1}}
+		s.rows = [][]driver.Value{{"a", stored, 1}}
 		if err := s.present(t, fence.MySQL, "fences", holder); !errors.Is(err, wantErr) {
 			t.Errorf("with %d stored, the token 7 got %v, want %v", stored, err, wantErr)
 		}
@@ -96,7 +100,7 @@ func TestMySQLRefusesAnOldSnapshot(t *testing.T) {
 
 func TestMySQLRefusesSeveralRowsForOneLock(t *testing.T) {
 	s := newServer()
-	s.rows = [][]driver.Value{{0, 0}, {8, 1}}
+	s.rows = [][]driver.Value{{"a", 0, 0}, {"a", 8, 1}}
 	want.ErrorContains(t, s.present(t, fence.MySQL, "fences", holder), "primary key")
 }
 
@@ -112,9 +116,11 @@ func TestMySQLReportsAnErrorAmongTheRows(t *testing.T) {
 
 func TestMySQLRefusesANameThatItsColumnCannotHold(t *testing.T) {
 	longest := strings.Repeat("é", 100)
-	want.NoError(t, newServer().present(t, fence.MySQL, "fences", fence.Token(longest, 7)))
-
 	s := newServer()
+	s.rows = [][]driver.Value{{longest, 0, 0}}
+	want.NoError(t, s.present(t, fence.MySQL, "fences", fence.Token(longest, 7)))
+
+	s = newServer()
 	both := core.JoinLeases(t.Context(), lockMutex(t, "a", 1), lockMutex(t, longest+"x", 2))
 	want.ErrorIs(t, s.present(t, fence.MySQL, "fences", both), redlatch.ErrInvalid)
 	want.Equal(t, "statements", len(s.statements), 0)
@@ -124,28 +130,62 @@ func TestMembersArePresentedInTheOrderOfTheirNames(t *testing.T) {
 	a, b, c := lockMutex(t, "a", 3), lockMutex(t, "b", 1), lockMutex(t, "c", 2)
 	all := core.JoinLeases(t.Context(), core.JoinLeases(t.Context(), c), core.JoinLeases(t.Context(), a, b))
 
-	postgres := []string{"INSERT [a 3]", "INSERT [b 1]", "INSERT [c 2]"}
-	mysql := []string{
-		"INSERT [a]", "INSERT [b]", "INSERT [c]", // all the rows are locked before a read fixes the snapshot
-		"SELECT [a]", "UPDATE [3 a 3 0]", "SELECT [b]", "UPDATE [1 b 1 0]", "SELECT [c]", "UPDATE [2 c 2 0]",
-	}
+	postgres := []string{`INSERT [{"a","b","c"} {3,1,2}]`}
+	mysql := []string{"INSERT [a b c]", "SELECT [a b c]", "INSERT [a 3 0 b 1 0 c 2 0]"}
 	for name, statements := range map[string][]string{"Postgres": postgres, "Pgx": postgres, "MySQL": mysql} {
-		for _, holder := range []fence.Holder{all, job{all}} {
+		for _, holder := range []fence.Holder{all, job{all}, fence.All(fence.Token("c", 2), fence.All(b, a), b)} {
 			s := newServer()
 			want.NoError(t, s.present(t, functions[name], "fences", holder))
-
-			var got []string
-			for _, statement := range s.statements {
-				got = append(got, fmt.Sprint(strings.Fields(statement.text)[0], " ", statement.args))
-			}
-			want.Equal(t, "the statements of "+name, got, statements)
+			want.Equal(t, "the statements of "+name, s.summary(), statements)
 		}
 	}
 }
 
+// summary returns the first word and the arguments of each statement.
+func (s *server) summary() (lines []string) {
+	for _, statement := range s.statements {
+		lines = append(lines, fmt.Sprint(strings.Fields(statement.text)[0], " ", statement.args))
+	}
+	return lines
+}
+
+func TestLowestTokenOfANameIsCheckedAndTheHighestIsStored(t *testing.T) {
+	s, name := newServer(), `"\`
+	all := fence.All(fence.Token(name, 9), fence.Token("b", 1), fence.Token(name, 3), fence.Token(name, 5))
+	want.NoError(t, s.present(t, fence.Postgres, "fences", all))
+	want.Equal(t, "statements", s.summary(), []string{`INSERT [{"\"\\","b"} {3,1}]`, `INSERT [{"\"\\"} {9}]`})
+}
+
+func TestMySQLLocksEveryRowOfALargeSetBeforeItReads(t *testing.T) {
+	s := newServer()
+	var holders []fence.Holder
+	for i := range 501 {
+		holders, s.rows = append(holders, fence.Token(fmt.Sprint(i), 1)), append(s.rows, []driver.Value{fmt.Sprint(i), 0, 0})
+	}
+	want.NoError(t, s.present(t, fence.MySQL, "fences", fence.All(holders...)))
+
+	var got []string
+	for _, statement := range s.statements {
+		got = append(got, fmt.Sprint(statement.text[:6], len(statement.args)))
+	}
+	want.Equal(t, "statements", got, []string{"INSERT500", "INSERT1", "SELECT500", "INSERT1500", "SELECT1", "INSERT3"})
+	want.Equal(t, "the read avoids a scan", strings.Contains(s.statements[2].text, "FORCE INDEX"), true)
+}
+
+func TestSetIsRefusedUnlessEveryTokenIsStored(t *testing.T) {
+	all := fence.All(fence.Token("a", 1), fence.Token("b", 2), fence.Token("c", 3))
+	s := newServer()
+	s.affected = 2 // which is also the position of the stale lock
+	want.ErrorContains(t, s.present(t, fence.Postgres, "fences", all), `lock "b", token 2: stale`)
+
+	s = newServer()
+	s.affected = 5 // with clientFoundRows, an unchanged row counts once
+	want.ErrorContains(t, s.present(t, fence.MySQL, "fences", all), "snapshot")
+}
+
 func TestEveryFailedStatementRollsBack(t *testing.T) {
 	both := core.JoinLeases(t.Context(), lockMutex(t, "a", 1), lockMutex(t, "b", 2))
-	for name, statements := range map[string]int{"Postgres": 2, "Pgx": 2, "MySQL": 6} {
+	for name, statements := range map[string]int{"Postgres": 1, "Pgx": 1, "MySQL": 3} {
 		for n := 1; n <= statements; n++ {
 			s := newServer()
 			s.failAt, s.err = n, errors.New("deadlock")
@@ -162,7 +202,7 @@ func TestEveryFailedStatementRollsBack(t *testing.T) {
 func TestFailedRollbackDoesNotHideAStaleToken(t *testing.T) {
 	for _, f := range functions {
 		s := newServer()
-		s.rows, s.affected = [][]driver.Value{{8, 1}}, 0
+		s.rows, s.affected = [][]driver.Value{{"a", 8, 1}}, 0
 		s.rollbackErr = errors.New("connection reset")
 		want.ErrorIs(t, s.present(t, f, "fences", holder), fence.ErrStaleToken)
 	}
@@ -203,6 +243,10 @@ func TestInvalidHolderIsRefusedBeforeAnyStatement(t *testing.T) {
 		{job{}, "the lease is nil"},
 		{fence.Token("a", 0), `the token of "a" is 0`},
 		{fence.Token("a", -1), `the token of "a" is -1`},
+		{fence.All(), "no holders"},
+		{fence.All(mutex, nil), "the holder is nil"},
+		{fence.All(mutex, permit), `a permit of "s"`},
+		{struct{ fence.Holder }{fence.All(mutex)}, "is 0"},
 		{reader, `the token of "r" is 0`},
 		{permit, `a permit of "s"`},
 		{job{permit}, `a permit of "s"`},

@@ -3,20 +3,32 @@ package fence
 import (
 	"context"
 	"fmt"
+	"strconv"
+	"strings"
 )
 
 const (
 	postgresCreate = "CREATE TABLE %s (name text PRIMARY KEY, token bigint NOT NULL)"
 
-	// This waits for the lock's row and locks it. It affects no row if a higher token is stored.
-	postgresStore = "INSERT INTO %s AS stored (name, token) VALUES ($1, $2) " +
+	// The parameters are two arrays, so a set may be of any size. They are sent as text, which every driver can do.
+	postgresLocks = "unnest($1::text::text[], $2::text::bigint[]) WITH ORDINALITY AS presented (name, token, position)"
+
+	// This waits for each lock's row in turn, and locks it. It does not affect a row in which a higher token is stored.
+	postgresStore = "INSERT INTO %s AS stored (name, token) SELECT name, token FROM " + postgresLocks +
+		" ORDER BY position " +
 		"ON CONFLICT (name) DO UPDATE SET token = excluded.token WHERE stored.token <= excluded.token"
+
+	// A PgxTx reports only how many rows a statement has, so this has as many as the position of the first stale lock.
+	postgresFindStale = "SELECT generate_series(1, min(presented.position)) FROM " + postgresLocks +
+		" JOIN %s AS stored ON stored.name = presented.name WHERE stored.token > presented.token"
 )
 
 // Postgres presents the holder's token to PostgreSQL, and so protects everything that tx reads and writes afterwards.
 // It waits for a former holder's transaction to end, and stores the token in a table that you have created:
 //
 //	CREATE TABLE fences (name text PRIMARY KEY, token bigint NOT NULL)
+//
+// That takes one statement, however many locks the holder stands for.
 //
 // The error wraps [ErrStaleToken] if a higher token is stored, and redlatch.ErrInvalid if the holder or the table's
 // name is not valid. That name may have a schema, as in "app.fences", but no quotes. At REPEATABLE READ and above, the
@@ -71,19 +83,43 @@ func Pgx[Tag interface{ RowsAffected() int64 }](ctx context.Context, tx PgxTx[Ta
 type execFunc func(query string, args ...any) (int64, error)
 
 func presentToPostgres(exec execFunc, table string, holder Holder) error {
-	locks, err := checkArguments(table, holder)
+	batches, err := checkArguments(table, holder)
 	if err != nil {
 		return err
 	}
 
-	for _, lock := range locks {
-		affected, err := exec(fmt.Sprintf(postgresStore, table), lock.name, lock.token)
+	for _, locks := range batches {
+		affected, err := exec(fmt.Sprintf(postgresStore, table), postgresArrays(locks)...)
 		if err != nil {
-			return lock.wrap(explainMissingTable(err, fmt.Sprintf(postgresCreate, table)))
+			return locks.wrap(explainMissingTable(err, fmt.Sprintf(postgresCreate, table)))
 		}
-		if affected == 0 {
-			return lock.wrap(ErrStaleToken)
+		if affected != int64(len(locks)) {
+			return findStaleInPostgres(exec, table, locks).wrap(ErrStaleToken)
 		}
 	}
 	return nil
+}
+
+// findStaleInPostgres narrows a batch that was refused down to its first stale lock, if it can.
+func findStaleInPostgres(exec execFunc, table string, locks batch) batch {
+	if len(locks) == 1 {
+		return locks
+	}
+	position, err := exec(fmt.Sprintf(postgresFindStale, table), postgresArrays(locks)...)
+	if err != nil || position < 1 || position > int64(len(locks)) {
+		return locks // the refusal matters more than this failure
+	}
+	return locks[position-1 : position]
+}
+
+// These are the only characters with a special meaning inside a quoted element of an array.
+var postgresEscaper = strings.NewReplacer(`\`, `\\`, `"`, `\"`)
+
+// postgresArrays returns the parameters of postgresLocks.
+func postgresArrays(locks batch) []any {
+	names, tokens := make([]string, len(locks)), make([]string, len(locks))
+	for i, lock := range locks {
+		names[i], tokens[i] = `"`+postgresEscaper.Replace(lock.name)+`"`, strconv.FormatInt(lock.token, 10)
+	}
+	return []any{"{" + strings.Join(names, ",") + "}", "{" + strings.Join(tokens, ",") + "}"}
 }

@@ -40,6 +40,10 @@ func TestEachClientIsFenced(t *testing.T) {
 		"a late transaction is refused":     testLateTransaction,
 		"an ignored refusal cannot commit":  testIgnoredRefusal,
 		"a missing table is explained":      testMissingTable,
+		"a set names its stale lock":        testStaleMember,
+		"a set may have any names":          testOddNames,
+		"a set locks its rows in order":     testRowsAreLockedInOrder,
+		"overlapping sets lose no update":   testOverlappingSets,
 	}
 
 	for server, start := range map[string]func(*testing.T) *database{"PostgreSQL": newPostgres, "MariaDB": newMariaDB} {
@@ -140,10 +144,8 @@ func TestMariaDBRefusesATableWithoutAPrimaryKey(t *testing.T) {
 	d.reset(t)
 	d.exec(t, "ALTER TABLE fences DROP PRIMARY KEY")
 
-	c := d.clients["sql"]
-	check(t, c.depositOne(t, 2)) // the first row is not a duplicate
-	if err := c.depositOne(t, 1); err == nil || !strings.Contains(err.Error(), "primary key") {
+	if err := d.clients["sql"].depositOne(t, 1); err == nil || !strings.Contains(err.Error(), "primary key") {
 		t.Errorf("got %v, want an error about the primary key", err)
 	}
-	d.wantBalance(t, 1)
+	d.wantBalance(t, 0)
 }

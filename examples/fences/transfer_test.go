@@ -53,18 +53,6 @@ func TestTransferIsRejectedAfterALaterHoldersDeposit(t *testing.T) {
 	wantBalances(t, db, 100, 101)
 }
 
-// The second transfer begins when the first has presented one of its two tokens.
-func TestOppositeTransfersDoNotDeadlockAtTheFences(t *testing.T) {
-	t.Parallel()
-	db := startPostgres(t)
-	createAccounts(t, db)
-
-	loseLocksDuringTransfer(t, db, "INSERT INTO fences", 2, func(locks *redlatch.Provider) error {
-		return fences.Transfer(t.Context(), locks, db, grace, ada, 1)
-	})
-	wantBalances(t, db, 91, 109)
-}
-
 func TestTransferThatIsCanceledHalfwayChangesNothing(t *testing.T) {
 	t.Parallel()
 	db, locks := startPostgres(t), redlatchtest.New(t, nil)
