@@ -60,8 +60,8 @@ func TestEveryFeatureIsMeasured(t *testing.T) {
 	for i := range features {
 		features[i].size = min(features[i].size, 2)
 	}
-	table := b.compareFeatures(t.Context(), features)
-	for _, f := range features {
+	table := b.compareFeatures(t.Context(), features) + b.sets(t.Context())
+	for _, f := range slices.Concat(features, setFeatures) {
 		if !strings.Contains(table, f.name) || strings.Contains(table, "failed") {
 			t.Errorf("%s was not measured:\n%s", f.name, table)
 		}

@@ -31,7 +31,6 @@ var allFeatures = []feature{
 	{name: "`LockAll` of 10", size: 10, ours: lockAll, alternative: obtainMulti, dependsOnAdapters: true},
 	{name: "`LockAll` of 1,000", size: 1000, ours: lockAll, alternative: obtainMulti, dependsOnAdapters: true},
 	{name: "Owned lock, 1,000 bytes of data", size: 1000, ours: lockOwned, alternative: obtainWithToken},
-	{name: "Fenced transaction, 1 lock", size: 1, ours: commitFenced, alternative: commitPlain, usesPostgres: true},
 	{name: "Election, 3 candidates", size: 3, ours: handOverLeadership, dependsOnAdapters: true},
 	{name: "`Inspect`, 100 holders", size: 100, ours: inspect},
 	{name: "`run`, 1 job at a time", size: 1, ours: runJobs, alternative: flockJobs, isCommand: true},
@@ -80,21 +79,12 @@ func (b *bench) compareFeatures(ctx context.Context, features []feature) string 
 		b.recordFailure(err)
 		return ""
 	}
-	postgresAddr, stopPostgres, err := startPostgres(ctx)
-	if err != nil {
-		b.recordFailure(err)
-		return ""
-	}
-	defer stopPostgres()
 
 	var rows [][]string
 	for _, f := range features {
 		one := load{addrs: b.oneNode(), processes: 1}
-		if f.usesPostgres {
-			one.addrs = []string{postgresAddr, b.oneNode()[0]}
-		}
-		loopback := b.measureFeature(ctx, f, dir, b.rounds, one)
-		delayed := b.measureFeature(ctx, f, dir, 1, one.delayed(networkDelay))
+		loopback := b.measureFeature(ctx, f, f.variants(), dir, b.rounds, one)
+		delayed := b.measureFeature(ctx, f, f.variants(), dir, 1, one.delayed(networkDelay))
 
 		latency := func(r results, variant string) string {
 			if !slices.ContainsFunc(f.variants(), func(c contender) bool { return c.name == variant }) {
@@ -123,8 +113,10 @@ func growth(r results, m metric) string {
 	return fmt.Sprintf("×%.1f", large/usual)
 }
 
-func (b *bench) measureFeature(ctx context.Context, f feature, dir string, rounds int, l load) results {
-	return b.inTurns(ctx, f.variants(), rounds, func(ctx context.Context, variant contender) (sample, error) {
+func (b *bench) measureFeature(
+	ctx context.Context, f feature, variants []contender, dir string, rounds int, l load,
+) results {
+	return b.inTurns(ctx, variants, rounds, func(ctx context.Context, variant contender) (sample, error) {
 		j := job{Task: "feature", Contender: bareGoRedis, Duration: b.turn} // the task makes its own connections
 		j.Feature = featureJob{Name: f.name, Variant: variant.name, UsualSize: f.size, Dir: dir}
 		samples, err := runLoad[sample](ctx, l, j)
@@ -140,7 +132,8 @@ const minFeatureCalls = 3
 
 // timeFeature is the task that calls a feature for j.Duration.
 func timeFeature(ctx context.Context, j job, _ lockFunc) error {
-	f := allFeatures[slices.IndexFunc(allFeatures, func(f feature) bool { return f.name == j.Feature.Name })]
+	features := slices.Concat(allFeatures, setFeatures)
+	f := features[slices.IndexFunc(features, func(f feature) bool { return f.name == j.Feature.Name })]
 	s, err := newSetup(ctx, f, j)
 	if err != nil {
 		return err

@@ -1,6 +1,6 @@
 // Bench compares redlatch with other lock libraries and with the bare Redis clients. It needs Unix and
-// redis-server, and takes about 50 minutes. The section "features" also needs PostgreSQL, flock and GNU time.
-// docs/benchmarks.md describes the method.
+// redis-server, and takes about 50 minutes. The section "features" also needs flock and GNU time, and "sets"
+// needs PostgreSQL. docs/benchmarks.md describes the method.
 //
 //	go run . -only latency,throughput   # print two sections
 //	go run . -write                     # regenerate the document's tables and the figure's data
@@ -41,6 +41,7 @@ var sections = []section{
 	{"yield", (*bench).besideYieldingJob},
 	{"held", (*bench).heldLeases},
 	{"features", (*bench).features},
+	{"sets", (*bench).sets},
 	{"faults", (*bench).faults},
 }
 
