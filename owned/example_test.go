@@ -33,6 +33,22 @@ func ExampleLock_Acquire() {
 	}
 }
 
+// A cart gets both seats or neither. A later request, in any process, renews or releases the same set.
+func ExampleAll() {
+	seats := owned.All(locks.OwnedLock("seat:7"), locks.OwnedLock("seat:8"))
+	_, err := seats.TryAcquire(context.Background(), "cart-4711", 10*time.Minute, nil)
+
+	var held *owned.HeldError
+	switch {
+	case err == nil, errors.As(err, &held) && held.SameOwner:
+		fmt.Println("the seats are yours")
+	case held != nil:
+		fmt.Println(held.Name, "is taken")
+	default:
+		log.Fatal(err)
+	}
+}
+
 // A later step, in another process, checks that the pipeline still has the lock and asks for more time.
 func ExampleLock_Renew() {
 	lock := locks.OwnedLock("deploy/prod")

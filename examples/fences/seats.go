@@ -1,0 +1,56 @@
+package fences
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgxpool"
+
+	"github.com/redlatch/redlatch"
+	"github.com/redlatch/redlatch/fence"
+	"github.com/redlatch/redlatch/owned"
+)
+
+func seatSet(locks *redlatch.Provider, seats []string) *owned.Set {
+	var members []*owned.Lock
+	for _, seat := range seats {
+		members = append(members, locks.OwnedLock(seat))
+	}
+	return owned.All(members...)
+}
+
+// HoldSeats holds all the seats for a cart, or none. If one is taken, the error wraps an [*owned.HeldError].
+func HoldSeats(ctx context.Context, locks *redlatch.Provider, cartID string, seats []string) error {
+	set := seatSet(locks, seats)
+	_, err := set.TryAcquire(ctx, cartID, 10*time.Minute, nil)
+
+	var held *owned.HeldError
+	if errors.As(err, &held) && held.SameOwner { // this request is being retried
+		_, err = set.Renew(ctx, cartID, 10*time.Minute)
+	}
+	return err
+}
+
+// CheckOut calls sell in a fenced transaction, if the cart still holds its seats. It may run in another process than
+// [HoldSeats]. It leaves the locks to expire, and sell must check that the seats have not been sold.
+func CheckOut(
+	ctx context.Context, locks *redlatch.Provider, db *pgxpool.Pool, cartID string, seats []string,
+	sell func(pgx.Tx) error,
+) error {
+	records, err := seatSet(locks, seats).Renew(ctx, cartID, time.Minute) // fails if any seat is gone
+	if err != nil {
+		return err
+	}
+	var tokens []fence.Holder
+	for i, record := range records { // in the order of the seats
+		tokens = append(tokens, fence.Token(seats[i], record.Token))
+	}
+	return pgx.BeginFunc(ctx, db, func(tx pgx.Tx) error {
+		if err := fence.Pgx(ctx, tx, "fences", fence.All(tokens...)); err != nil { // before any read
+			return err
+		}
+		return sell(tx)
+	})
+}

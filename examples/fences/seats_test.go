@@ -1,0 +1,41 @@
+//go:build unix
+
+package fences_test
+
+import (
+	"errors"
+	"testing"
+
+	"github.com/jackc/pgx/v5"
+
+	"github.com/redlatch/redlatch/examples/fences"
+	"github.com/redlatch/redlatch/owned"
+	"github.com/redlatch/redlatch/redlatchtest"
+)
+
+func TestCartThatHasLostASeatCannotCheckOut(t *testing.T) {
+	t.Parallel()
+	ctx, db, locks := t.Context(), startPostgres(t), redlatchtest.New(t, nil)
+	createAccounts(t, db)
+	first, second := []string{"seat/8", "seat/7"}, []string{"seat/9", "seat/8"}
+	sales := 0
+	sell := func(pgx.Tx) error { sales++; return nil }
+
+	for range 2 { // the request is retried
+		check(t, fences.HoldSeats(ctx, locks, "first", first))
+	}
+	var held *owned.HeldError
+	if err := fences.HoldSeats(ctx, locks, "second", second); !errors.As(err, &held) || held.Name != "seat/8" {
+		t.Errorf("got %v, want a HeldError for seat/8", err)
+	}
+
+	paused := beforeStatement(t, db, "begin", 1, func() {
+		check(t, locks.OwnedLock("seat/8").Release(ctx, "first"))
+		check(t, fences.HoldSeats(ctx, locks, "second", second))
+		check(t, fences.CheckOut(ctx, locks, db, "second", second, sell))
+	})
+	wantStale(t, fences.CheckOut(ctx, locks, paused, "first", first, sell), "seat/8")
+	if err := fences.CheckOut(ctx, locks, db, "first", first, sell); !errors.As(err, &held) || sales != 1 {
+		t.Errorf("got %v after %d sales, want a HeldError after 1", err, sales)
+	}
+}
