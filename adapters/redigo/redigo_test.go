@@ -3,8 +3,9 @@ package redigo_test
 import (
 	"context"
 	"errors"
+	"io"
 	"net"
-	"slices"
+	"os"
 	"strings"
 	"testing"
 	"time"
@@ -14,7 +15,6 @@ import (
 	"github.com/redlatch/redlatch"
 	"github.com/redlatch/redlatch/adapters/redigo"
 	"github.com/redlatch/redlatch/core"
-	"github.com/redlatch/redlatch/internal/testkit/proxy"
 )
 
 var ctx = context.Background()
@@ -56,36 +56,52 @@ func TestConnectionToAReplicaIsDiscarded(t *testing.T) {
 	}
 }
 
+// A cannedSocket needs no server. Each read returns one reply, or fails with err if that is set.
+type cannedSocket struct {
+	net.Conn
+	err error
+}
+
+func (s cannedSocket) Read(p []byte) (int, error) {
+	if s.err != nil {
+		return 0, s.err
+	}
+	return copy(p, ":1\r\n"), nil
+}
+
+func (cannedSocket) Write(p []byte) (int, error)     { return len(p), nil }
+func (cannedSocket) SetReadDeadline(time.Time) error { return nil }
+func (cannedSocket) Close() error                    { return nil }
+
 func TestOneCallRidsThePoolOfClosedConnections(t *testing.T) {
-	const healthy, closed = 3, 200
-	p, err := proxy.Start(serverAddrs(t)[0])
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer p.Close()
-	pool := newPool(p.Addr())
-	pool.MaxIdle = healthy + closed
-	defer pool.Close()
-
-	var conns []redis.Conn
-	for len(conns) < pool.MaxIdle {
-		if len(conns) == closed {
-			p.Cut()
+	const healthy, failing = 3, 200
+	for failure, wantIdle := range map[error]int{
+		io.EOF:                 healthy,
+		os.ErrDeadlineExceeded: healthy + failing - 1, // a stall says nothing about the other connections
+	} {
+		var socket cannedSocket
+		pool := &redis.Pool{
+			MaxIdle: healthy + failing,
+			Dial:    func() (redis.Conn, error) { return redis.NewConn(socket, 0, 0), nil },
 		}
-		conns = append(conns, pool.Get())
-		if _, err := conns[len(conns)-1].Do("PING"); err != nil {
-			t.Fatal(err)
-		}
-	}
-	for _, conn := range slices.Backward(conns) { // the pool lends the last one first
-		conn.Close()
-	}
 
-	if _, err := redigo.New(pool).Eval(ctx, "return 1", []string{"k"}, nil); err == nil {
-		t.Error("Eval succeeded, although the caller has to know that it may have run twice")
-	}
-	if idle := pool.IdleCount(); idle != healthy {
-		t.Errorf("the pool has %d idle connections, want %d", idle, healthy)
+		var conns []redis.Conn
+		for len(conns) < pool.MaxIdle {
+			if len(conns) == healthy {
+				socket.err = failure
+			}
+			conns = append(conns, pool.Get())
+		}
+		for _, conn := range conns { // the pool lends the last one first
+			conn.Close()
+		}
+
+		if _, err := redigo.New(pool).Eval(ctx, "return 1", []string{"k"}, nil); !errors.Is(err, failure) {
+			t.Errorf("Eval() = %v, want %v, because the caller has to know that it may have run", err, failure)
+		}
+		if idle := pool.IdleCount(); idle != wantIdle {
+			t.Errorf("after %v, the pool has %d idle connections, want %d", failure, idle, wantIdle)
+		}
 	}
 }
 

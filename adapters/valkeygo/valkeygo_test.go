@@ -74,41 +74,6 @@ func TestWrongPasswordIsAPermanentFailure(t *testing.T) {
 	}
 }
 
-// A machine that crashes closes no connections, and the checks of leases must reach the server that replaces it.
-func TestCallsAvoidASharedConnectionThatHasGoneSilent(t *testing.T) {
-	p, err := proxy.Start(serverAddrs(t)[0])
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(p.Close)
-	s := adapter.New(newClient(t, p.Addr(), valkey.ClientOption{PipelineMultiplex: -1, ConnWriteTimeout: time.Hour}))
-	eval := func() <-chan error {
-		result := make(chan error, 1)
-		go func() {
-			_, err := s.Eval(ctx, "return 1", []string{"k"}, nil)
-			result <- err
-		}()
-		return result
-	}
-
-	p.Forget()
-	lost := eval()
-	for isAnswered, start := false, time.Now(); !isAnswered; {
-		select {
-		case err := <-eval():
-			if isAnswered = true; err != nil {
-				t.Fatal(err)
-			}
-		case err := <-lost:
-			t.Fatalf("the call on the dropped connection has returned %v", err)
-		case <-time.After(time.Second):
-			if time.Since(start) > 15*time.Second {
-				t.Fatal("all calls wait for the dropped connection")
-			}
-		}
-	}
-}
-
 func TestDeadlineDoesNotCloseTheSharedConnection(t *testing.T) {
 	p, err := proxy.Start(serverAddrs(t)[0])
 	if err != nil {

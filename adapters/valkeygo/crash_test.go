@@ -1,0 +1,84 @@
+// Code generated from adapters/rueidis/crash_test.go by scripts/valkeygo.sh; DO NOT EDIT.
+
+//go:build go1.25
+
+package valkeygo_test
+
+import (
+	"context"
+	"crypto/tls"
+	"io"
+	"net"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/valkey-io/valkey-go"
+
+	adapter "github.com/redlatch/redlatch/adapters/valkeygo"
+)
+
+// A crashingServer replies to every command with 1, after a millisecond. It has no socket, so it works in virtual time.
+type crashingServer struct {
+	crashes  atomic.Int32
+	isSilent bool         // a crash drops the connections without closing them
+	dials    atomic.Int32 // how many connections it has accepted
+}
+
+func (s *crashingServer) connect(t *testing.T, opts valkey.ClientOption) *adapter.Scripter {
+	opts.ForceSingleClient, opts.AlwaysRESP2, opts.DisableCache, opts.PipelineMultiplex = true, true, true, -1
+	opts.DialCtxFn = func(context.Context, string, *net.Dialer, *tls.Config) (net.Conn, error) {
+		s.dials.Add(1)
+		clientEnd, serverEnd := net.Pipe()
+		go s.serve(serverEnd, s.crashes.Load())
+		return clientEnd, nil
+	}
+	return adapter.New(newClient(t, "server:6379", opts))
+}
+
+func (s *crashingServer) serve(conn net.Conn, earlierCrashes int32) {
+	defer conn.Close()
+	for buffer := make([]byte, 4096); ; {
+		n, err := conn.Read(buffer)
+		if err != nil || s.crashes.Load() > earlierCrashes {
+			break
+		}
+		time.Sleep(time.Millisecond)
+		commands := strings.Count(string(buffer[:n]), "*")
+		_, _ = io.WriteString(conn, strings.Repeat(":1\r\n", commands))
+	}
+	if s.isSilent {
+		_, _ = io.Copy(io.Discard, conn)
+	}
+}
+
+func eval(s *adapter.Scripter) error {
+	_, err := s.Eval(context.Background(), "return 1", []string{"k"}, nil)
+	return err
+}
+
+// A machine that crashes closes no connections, and the checks of leases must reach the server that replaces it.
+func TestCallsAvoidASharedConnectionThatHasGoneSilent(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		server := &crashingServer{isSilent: true}
+		s := server.connect(t, valkey.ClientOption{})
+		server.crashes.Add(1)
+		lost := make(chan error, 1)
+		go func() { lost <- eval(s) }()
+
+		time.Sleep(time.Second)
+		if err := eval(s); err != nil {
+			t.Errorf("a second later, Eval() = %v", err)
+		}
+		if err := <-lost; err == nil {
+			t.Error("the call on the dropped connection has succeeded")
+		}
+
+		dials := server.dials.Load()
+		if err := eval(s); err != nil || server.dials.Load() == dials {
+			t.Errorf("afterwards Eval() = %v, want it to succeed on a new shared connection", err)
+		}
+	})
+}
