@@ -8,6 +8,7 @@ import (
 	"io"
 	"net"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -77,6 +78,33 @@ func TestCallsAvoidASharedConnectionThatHasGoneSilent(t *testing.T) {
 		dials := server.dials.Load()
 		if err := eval(s); err != nil || server.dials.Load() == dials {
 			t.Errorf("afterwards Eval() = %v, want it to succeed on a new shared connection", err)
+		}
+	})
+}
+
+func TestCallsAvoidAPoolWhoseConnectionsHaveBeenClosed(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const idle = 200
+		server := new(crashingServer)
+		s := server.connect(t, rueidis.ClientOption{DisableAutoPipelining: true})
+		var calls sync.WaitGroup
+		for range idle {
+			calls.Go(func() { _ = eval(s) })
+		}
+		calls.Wait()
+		server.crashes.Add(1)
+
+		for _, want := range []int{2, 1} { // a connection of the pool, and at first also the shared one
+			failures := 0
+			for range idle {
+				if eval(s) != nil {
+					failures++
+				}
+			}
+			if failures != want {
+				t.Errorf("%d calls have failed, want %d", failures, want)
+			}
+			time.Sleep(time.Minute)
 		}
 	})
 }
