@@ -63,6 +63,9 @@ func (n *Node) enforceGracePeriod(ctx context.Context, calls []*Call, replies []
 
 	// If Options.Timeout allows only one round trip, every call times out here, and none would ever send the script.
 	if deadline, _ := ctx.Deadline(); !time.Now().Before(deadline) {
+		if !script.isStrict() { // the timeout is an outage, so the next call needs the twin
+			go n.cacheGatedScript(script.strict, key, pipelined)
+		}
 		n.cacheGatedScript(script, key, pipelined)
 		return context.DeadlineExceeded
 	}

@@ -216,3 +216,19 @@ func TestNewClientsNeedOneRoundTripOnAPromotedServer(t *testing.T) {
 		time.Sleep(time.Minute)
 	})
 }
+
+// Its timeout is an outage, so the next call needs the strict twin.
+func TestClientThatAllowsOneRoundTripFailsOnlyOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const roundTrip = 100 * ms
+		server := newCachingServer()
+		server.roundTrip = roundTrip
+		node := newNode(t, &core.Options{Timeout: 3 * roundTrip / 2}, server)
+		want.ErrorIs(t, callGated(t, node), core.ErrNoReply)
+
+		for _, idle := range []time.Duration{3 * roundTrip, time.Hour} {
+			time.Sleep(idle)
+			want.NoError(t, callGated(t, node))
+		}
+	})
+}
