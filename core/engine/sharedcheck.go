@@ -176,9 +176,9 @@ type sharedResult struct {
 // startShared calls f on a goroutine that Close waits for.
 func (e *Engine) startShared(f func() error) *sharedResult {
 	result := &sharedResult{done: make(chan struct{})}
-	e.backgroundWork.add()
+	e.life.beginBackgroundWork()
 	go func() {
-		defer e.backgroundWork.done()
+		defer e.life.endBackgroundWork()
 		result.err = f()
 		close(result.done)
 	}()

@@ -377,8 +377,8 @@ var callerMutants = []mutant{
 	},
 	{
 		rule: "Close does not report a release as a running function.",
-		file: "core/engine/close.go",
-		from: "if !l.isReleased() {",
+		file: "core/engine/lifecycle.go",
+		from: "if !lease.isReleased() {",
 		to:   "if true {",
 		test: "tests/virtual/TestCloseDoesNotMistakeAHungReleaseForARunningFunction",
 	},
@@ -405,9 +405,9 @@ var callerMutants = []mutant{
 	},
 	{
 		rule: "A second Close waits for the first.",
-		file: "core/engine/close.go",
-		from: "<-e.closeDone //",
-		to:   "//",
+		file: "core/engine/lifecycle.go",
+		from: "<-l.closeDone",
+		to:   "",
 		test: "core/engine/TestSecondCloseWaitsForTheFirst",
 	},
 	{
@@ -420,7 +420,7 @@ var callerMutants = []mutant{
 	{
 		rule: "Shutdown waits until the leases have been released.",
 		file: "core/engine/close.go",
-		from: "if !e.userWork.wait(ctx) {",
+		from: "if !e.life.awaitUserWork(ctx) {",
 		to:   "if ctx.Err() != nil {",
 		test: "core/engine/TestShutdownWaitsForHolders",
 	},

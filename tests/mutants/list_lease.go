@@ -175,7 +175,7 @@ var leaseMutants = []mutant{
 	{
 		rule: "During Shutdown, Acquire still finds its own owner's lock.",
 		file: "core/engine/close.go",
-		from: "isForWaiters := ctx == e.background",
+		from: "isForWaiters := ctx == e.life.backgroundContext()",
 		to:   "isForWaiters := false",
 		test: "tests/virtual/TestShutdownServesTheOwnedLocksOfHolders",
 	},

@@ -411,8 +411,8 @@ var processMutants = []mutant{
 	{
 		rule: "Close waits for a shared check.",
 		file: "core/engine/sharedcheck.go",
-		from: "defer e.backgroundWork.done()",
-		to:   "e.backgroundWork.done()",
+		from: "defer e.life.endBackgroundWork()",
+		to:   "e.life.endBackgroundWork()",
 		test: "tests/virtual/TestCloseWaitsForACheckThatNoReleaseWaitsFor",
 	},
 }
