@@ -273,8 +273,8 @@ var callerMutants = []mutant{
 	{
 		rule: "The library's own retry of a release is not reported as a loss.",
 		file: "core/engine/release.go",
-		from: "if reply.Status != Refused || !res.StrayCopy {",
-		to:   "if true {",
+		from: "if reply.Status == Refused && res.StrayCopy {",
+		to:   "if false {",
 		test: "tests/virtual/TestOwnRetryOfAReleaseIsNotALoss",
 	},
 	{

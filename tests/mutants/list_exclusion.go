@@ -163,7 +163,7 @@ var exclusionMutants = []mutant{
 	{
 		rule: "A check of all leases follows the first loss.",
 		file: "core/engine/held.go",
-		from: "h.resource.engine.checkAfterLoss()",
+		from: "h.resource.engine.held.checkAfterLoss()",
 		to:   "",
 		test: "core/engine/TestAllLeasesAreCheckedOnceOneIsLost",
 	},
