@@ -4,7 +4,7 @@ var exclusionMutants = []mutant{
 	// Mutual exclusion.
 	{
 		rule: "Any two majorities share a node.",
-		file: "core/engine/resource.go",
+		file: "core/engine/quorum.go",
 		from: "len(r.nodes)/2 + 1",
 		to:   "max(len(r.nodes)/2, 1)",
 		test: "tests/virtual/TestLockNeedsAMajority",
@@ -53,7 +53,7 @@ var exclusionMutants = []mutant{
 	},
 	{
 		rule: "Nothing is sent for an invalid lock.",
-		file: "core/engine/engine.go",
+		file: "core/engine/caller.go",
 		from: "if r.err != nil {",
 		to:   "if false {",
 		test: "TestEveryOperationOnAnInvalidLockFails",
@@ -118,7 +118,7 @@ var exclusionMutants = []mutant{
 	},
 	{
 		rule: "A grant with less than MinValidity left is rejected.",
-		file: "core/engine/resource.go",
+		file: "core/engine/quorum.go",
 		from: "if left >= r.timing.minValidity {",
 		to:   "if left > 0 {",
 		test: "tests/virtual/TestGrantWithLessThanMinValidityIsRejected",
@@ -350,7 +350,7 @@ var exclusionMutants = []mutant{
 	},
 	{
 		rule: "An owned lock is refused while its name is held as a reader-writer lock.",
-		file: "core/engine/resource.go",
+		file: "core/engine/keys.go",
 		from: "append(acquire, extra)",
 		to:   "append(own, extra)",
 		test: "tests/virtual/TestOwnedLocksAndReaderWriterLocksCannotShareAName",

@@ -25,7 +25,7 @@ var processMutants = []mutant{
 	},
 	{
 		rule: "TryLock does not drop a grant because its context has ended.",
-		file: "core/engine/resource.go",
+		file: "core/engine/caller.go",
 		from: "return r.hold(acquired, c, nil)",
 		to:   "if err := c.ctx.Err(); err != nil { return nil, err }; return r.hold(acquired, c, nil)",
 		test: "core/engine/TestCanceledCallReturnsItsLeaseOrReleasesTheLock",
@@ -60,14 +60,14 @@ var processMutants = []mutant{
 	},
 	{
 		rule: "Without notifications, waiters near the front of a moving queue poll sooner.",
-		file: "core/engine/acquisition.go",
+		file: "core/engine/poll.go",
 		from: "min(usual, sooner),",
 		to:   "min(usual, sooner+time.Hour),",
 		test: "tests/virtual/TestBacklogDrainsWithoutNotifications",
 	},
 	{
 		rule: "A writer expects the readers ahead of it to share their turns.",
-		file: "core/engine/acquisition.go",
+		file: "core/engine/poll.go",
 		from: `spec.Type == "rw"`,
 		to:   "spec.Weight == 0",
 		test: "core/engine/TestUnsubscribedWaiterPollsSoonerNearTheFront",
@@ -81,7 +81,7 @@ var processMutants = []mutant{
 	},
 	{
 		rule: "Polls back off when the nodes are slow to reply.",
-		file: "core/engine/acquisition.go",
+		file: "core/engine/poll.go",
 		from: "tuning.RoundTripsPerHandOver*roundTrip",
 		to:   "0",
 		test: "core/engine/TestUnsubscribedWaiterBacksOffAfterASlowReply",

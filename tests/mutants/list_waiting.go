@@ -74,7 +74,7 @@ var waitingMutants = []mutant{
 	},
 	{
 		rule: "A waiter polls, in case a notification is lost.",
-		file: "core/engine/acquisition.go",
+		file: "core/engine/poll.go",
 		from: "poll := time.NewTimer(delay)",
 		to:   "poll := time.NewTimer(time.Hour)",
 		test: "tests/virtual/TestLostNotificationCostsOnePoll",
