@@ -47,8 +47,8 @@ var leaseMutants = []mutant{
 	{
 		rule: "A late reply to Extend does not lengthen a repair.",
 		file: "core/engine/extension.go",
-		from: "e.request.setsFixedTTL && isAwaited",
-		to:   "e.request.setsFixedTTL && (isAwaited || true)",
+		from: "e.setsFixedTTL() && isAwaited",
+		to:   "e.setsFixedTTL() && (isAwaited || true)",
 		test: "tests/virtual/TestLateReplyToExtendDoesNotLengthenARepair",
 	},
 	{
