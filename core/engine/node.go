@@ -15,11 +15,8 @@ type (
 // A node is the transport's connection to one Redis deployment, together with what the engine keeps for it.
 type node struct {
 	*transport.Node
-	engine   *Engine
 	index    int
 	scripter core.Scripter
 	releases pendingReleases
 	retries  retryBudget
 }
-
-func (e *Engine) now() Instant { return e.transport.Now() }
