@@ -293,8 +293,8 @@ var ownedMutants = []mutant{
 	{
 		rule: "A key that is too long is refused.",
 		file: "core/engine/resource.go",
-		from: "size > MaxKeySize &&",
-		to:   "size > MaxKeySize+1 &&",
+		from: "size > e.maxKeySize {",
+		to:   "size > e.maxKeySize+1 {",
 		test: "TestKeyOfTheLargestSizeIsValid",
 	},
 

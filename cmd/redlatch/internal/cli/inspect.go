@@ -15,6 +15,8 @@ import (
 	"github.com/redlatch/redlatch/cmd/redlatch/internal/scan"
 	"github.com/redlatch/redlatch/internal/failure"
 	"github.com/redlatch/redlatch/owned"
+	"github.com/redlatch/redlatch/redlock"
+	"github.com/redlatch/redlatch/semaphore"
 )
 
 // lockTypes lists the types of lock. A name can belong to a reader-writer lock and to one of the others, which
@@ -35,11 +37,11 @@ func invalidType(lockType string) error {
 func (s *session) lockerOf(id scan.Lock) (redlatch.Locker, error) {
 	switch id.Type {
 	case scan.Mutex:
-		return s.locks.Mutex(id.Name), nil
+		return redlock.NewMutex(s.engine, id.Name), nil
 	case scan.RWMutex:
-		return s.locks.RWMutex(id.Name), nil
+		return redlock.NewRWMutex(s.engine, id.Name), nil
 	case scan.Semaphore:
-		return s.locks.Semaphore(id.Name, 1).Locker(), nil // package admin ignores the limit
+		return semaphore.New(s.engine, id.Name, 1).Locker(), nil // package admin ignores the limit
 	default:
 		return nil, invalidType(id.Type)
 	}

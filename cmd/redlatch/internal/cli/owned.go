@@ -77,7 +77,7 @@ func (f *ownedFlags) addTTL(cmd *cobra.Command) {
 
 var errNoOwner = errors.New("the owner is missing; use --owner or set REDLATCH_OWNER")
 
-func (s *session) ownedLock(name string) *owned.Lock { return s.locks.OwnedLock(name) }
+func (s *session) ownedLock(name string) *owned.Lock { return owned.New(s.engine, name) }
 
 func (a *app) lockCommand() *cobra.Command {
 	cmd := &cobra.Command{
