@@ -51,11 +51,14 @@ type Acquired struct {
 	Slot        int     // -1 if the kind has no slots
 }
 
-// A Grant extends and releases a lock that an [Algorithm] has acquired.
+// A Grant extends, checks and releases a lock that an [Algorithm] has acquired.
 type Grant interface {
 	// Extend passes req to [Acquisition.Extend], and returns the earliest SentAt of the replies that
 	// make the extension succeed. Its error wraps [core.ErrLost] if the lock is gone for good.
 	Extend(ctx context.Context, req ExtendRequest) (sentAt Instant, err error)
+
+	// Check calls [Acquisition.Check], and judges the replies as those to a release are judged.
+	Check(ctx context.Context) error
 
 	// Release passes req to [Acquisition.Release] and returns without blocking. The function that it
 	// returns waits for the outcome, which wraps [core.ErrLost] if the lock was already gone. If that

@@ -7,7 +7,6 @@ import (
 
 	"github.com/redlatch/redlatch/core"
 	"github.com/redlatch/redlatch/core/internal/transport"
-	"github.com/redlatch/redlatch/internal/failure"
 )
 
 // A release on the nodes tells its holder whether they still had the lock. A lease that passes the lock on sends no
@@ -61,7 +60,7 @@ func (h *heldLock) runCheck(previous *sharedResult) error {
 	h.mu.Unlock()
 	switch {
 	case wasMissing:
-		return errMissing
+		return ErrMissing
 	case release != nil:
 		return release.wait(context.Background())
 	case errors.Is(err, core.ErrLost):
@@ -70,89 +69,34 @@ func (h *heldLock) runCheck(previous *sharedResult) error {
 	return err
 }
 
-// askNodes sends a check to each node, and judges the replies as those to a release are judged. Unlike an extension,
-// it outlasts the current lease, and neither retries nor repairs.
+// askNodes sends a check to each node, and returns the outcome. It sends nothing once ctx has ended.
 func (h *heldLock) askNodes(ctx context.Context) error {
 	if ctx.Err() != nil {
 		return ctx.Err()
 	}
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
+	ctx, dropQueued := context.WithCancel(ctx)
+	defer dropQueued()
+	return h.grant.Check(ctx)
+}
 
-	a, r := h.acquisition, h.resource
-	replies := make(chan Reply, r.NumNodes())
+// Check asks each node whether it has the lock. Unlike [Acquisition.Extend], it works after the lease has ended, and
+// does not retry. Calls that are still queued are dropped when ctx ends.
+func (a *Acquisition) Check(ctx context.Context) <-chan Reply {
+	r := a.resource
+	replies := make(chan Reply, len(r.nodes))
 	for _, n := range r.nodes {
-		n.Send(transport.RequestLane, &transport.Call{
-			Ctx: ctx, Script: r.spec.Kind.check, Keys: r.keys[:1:1], Args: []string{a.id},
-			Done: func(res transport.Result) { replies <- a.decode(n, res) },
-		})
-	}
-
-	votes := checkVotes{resource: r, replied: make([]bool, r.NumNodes()), failures: make([]error, r.NumNodes())}
-	for !votes.isDecided() {
-		select {
-		case reply := <-replies:
+		c := &transport.Call{Ctx: ctx, Script: r.spec.Kind.check, Keys: r.keys[:1:1], Args: []string{a.id}}
+		c.Done = func(res transport.Result) {
+			reply := a.decode(n, res)
 			if reply.Status == revoked {
-				h.handleRevocation()
+				a.holder.Load().handleRevocation()
+				reply.Status = OK // a revoked lock stays taken until it is released
 			}
-			votes.add(reply)
-		case <-votes.graceOver():
-			return votes.err()
-		case <-ctx.Done():
-			return ctx.Err()
+			replies <- reply
 		}
+		n.Send(transport.RequestLane, c)
 	}
-	return votes.err()
-}
-
-// checkVotes counts the replies to a check.
-type checkVotes struct {
-	resource              *Resource
-	held, missing, failed int
-
-	// These have an element for each node.
-	replied  []bool
-	failures []error
-}
-
-func (v *checkVotes) add(reply Reply) {
-	v.replied[reply.Node] = true
-	switch reply.Status {
-	case OK, revoked: // a revoked lock stays taken until it is released
-		v.held++
-	case Failed:
-		v.failed++
-		v.failures[reply.Node] = reply.Err
-	default:
-		v.missing++
-	}
-}
-
-// tolerance returns how many nodes a majority can do without.
-func (v *checkVotes) tolerance() int { return v.resource.NumNodes() - v.resource.Quorum() }
-
-func (v *checkVotes) isDecided() bool {
-	return v.held >= v.resource.Quorum() || v.missing > v.tolerance()
-}
-
-// graceOver returns a channel that fires when the remaining nodes are no longer worth waiting for. It is nil until a
-// majority has replied, or cannot.
-func (v *checkVotes) graceOver() <-chan time.Time {
-	if v.held+v.missing < v.resource.Quorum() && v.failed <= v.tolerance() {
-		return nil
-	}
-	return v.resource.GraceOver(func(node int) bool { return v.replied[node] })
-}
-
-func (v *checkVotes) err() error {
-	switch {
-	case v.missing > v.tolerance():
-		return errMissing
-	case v.failed > v.tolerance():
-		return failure.Join(v.failures...)
-	default:
-		return nil
-	}
+	return replies
 }
 
 // replaceChecksLocked makes the release that has just been sent decide the checks that have not completed. It takes

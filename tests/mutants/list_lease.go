@@ -33,7 +33,7 @@ var leaseMutants = []mutant{
 	{
 		rule: "A lease ends as soon as a majority no longer has the lock.",
 		file: "redlock/grant.go",
-		from: "return engine.Instant{}, errMissing",
+		from: "return engine.Instant{}, engine.ErrMissing",
 		to:   "return engine.Instant{}, core.ErrNotAcquired",
 		test: "core/engine/TestConfirm",
 	},
