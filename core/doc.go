@@ -16,8 +16,8 @@
 // # Reading the code
 //
 // This package never contacts a server. Start with scripter.go and locker.go, which are the two ends of the
-// library. Then read lease.go, which ends a holder's contexts when its lease ends, and group.go, which joins several
-// leases into one.
+// library. Then read lease.go and bind.go, which end a holder's contexts when its lease ends, and group.go,
+// which joins several leases into one.
 //
 // What lies between the two ends is in package core/engine, including the deadline of a lease and the timer that
 // enforces it (held.go). The engine creates and ends leases through backend.go, which programs have no use for.

@@ -2,10 +2,7 @@ package engine
 
 import (
 	"context"
-	"errors"
-	"time"
 
-	"github.com/redlatch/redlatch/core"
 	"github.com/redlatch/redlatch/observe"
 )
 
@@ -22,40 +19,6 @@ func (r *Resource) event(ctx context.Context, e observe.Event) observe.Event {
 		e.Context = context.WithoutCancel(ctx)
 	}
 	return r.describe(e)
-}
-
-// emitOutcome emits the event that ends the call, and reports whether the observer will receive it.
-func (c *caller) emitOutcome(e observe.Event) bool {
-	events := c.resource.engine.events
-	if events == nil {
-		return false
-	}
-
-	e = c.resource.event(c.ctx, e)
-	e.Took = time.Since(c.start)
-	if c.waitingSince.IsZero() {
-		return events.Emit(e)
-	}
-	e.Waited = max(time.Since(c.waitingSince), time.Nanosecond)
-	return events.EmitAlways(e)
-}
-
-func reasonFor(err error) observe.Reason {
-	var nodeErr *core.NodeError
-	switch {
-	case errors.Is(err, core.ErrNotAcquired):
-		return observe.Contended
-	case errors.Is(err, core.ErrInvalid):
-		return observe.Invalid
-	case errors.Is(err, errEngineClosed):
-		return observe.Closed
-	case errors.Is(err, core.ErrDeadlock):
-		return observe.Deadlock
-	case errors.As(err, &nodeErr):
-		return observe.Outage
-	default:
-		return observe.Canceled
-	}
 }
 
 // Emit reports to the observer that something has happened to the acquisition on the node that sent

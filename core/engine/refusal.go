@@ -11,12 +11,6 @@ import (
 	"github.com/redlatch/redlatch/internal/ids"
 )
 
-// An obstacle is the holder or waiter that a node names when it does not grant a lock.
-type obstacle struct {
-	name    string    // an ID, perhaps with a prefix such as "revoked:", or any value of another library; "" if unknown
-	expires time.Time // in the past if it never does
-}
-
 // errHeldHere is why callers wait for a lock that their queue has just given to another caller.
 var errHeldHere = failure.WithMessage(core.ErrNotAcquired, "held by this process")
 

@@ -75,6 +75,12 @@ func (n *node) decode(r transport.Result) Reply {
 	return reply
 }
 
+// An obstacle is the holder or waiter that a node names when it does not grant a lock.
+type obstacle struct {
+	name    string    // an ID, perhaps with a prefix such as "revoked:", or any value of another library; "" if unknown
+	expires time.Time // in the past if it never does
+}
+
 // cutObstacle splits off the obstacle that a reply of lua/acquire.lua may end with.
 func cutObstacle(value any) (rest any, o obstacle) {
 	array, _ := value.([]any)

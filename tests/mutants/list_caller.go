@@ -167,7 +167,7 @@ var callerMutants = []mutant{
 	},
 	{
 		rule: "Retries after a split vote do not blame a node.",
-		file: "core/engine/caller.go",
+		file: "core/engine/lock.go",
 		from: "if len(r.nodes) == 1 {",
 		to:   "if true {",
 		test: "tests/virtual/TestSplitVotesBlameNoNode",
@@ -468,7 +468,7 @@ var callerMutants = []mutant{
 	},
 	{
 		rule: "A nested read lock reports a deadlock behind a waiting writer.",
-		file: "core/engine/caller.go",
+		file: "core/engine/lock.go",
 		from: "case len(own) > 0 && r.spec.Weight == 0:",
 		to:   "case false:",
 		test: "tests/virtual/TestSecondReadLockDeadlocksBehindAWaitingWriter",

@@ -53,7 +53,7 @@ var exclusionMutants = []mutant{
 	},
 	{
 		rule: "Nothing is sent for an invalid lock.",
-		file: "core/engine/caller.go",
+		file: "core/engine/lock.go",
 		from: "if r.err != nil {",
 		to:   "if false {",
 		test: "TestEveryOperationOnAnInvalidLockFails",

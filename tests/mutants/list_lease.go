@@ -181,7 +181,7 @@ var leaseMutants = []mutant{
 	},
 	{
 		rule: "Shutdown ends a wait once its outer leases have ended.",
-		file: "core/engine/caller.go",
+		file: "core/engine/lock.go",
 		from: "reconsider = outer.lease.Context().Done()",
 		to:   "reconsider = nil",
 		test: "tests/virtual/TestShutdownEndsAWaitOnceItsOuterLeasesHaveEnded",

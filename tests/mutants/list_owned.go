@@ -235,14 +235,14 @@ var ownedMutants = []mutant{
 	},
 	{
 		rule: "A waiting owner reads the holder again after a read has failed.",
-		file: "core/engine/leaseless.go",
+		file: "core/engine/localqueue.go",
 		from: "q.readingHolder = false",
 		to:   "q.readingHolder = refusal == nil",
 		test: "tests/virtual/TestOwnerReadsTheHolderAgainAfterAFailedRead",
 	},
 	{
 		rule: "Waiting owners go on reading the holder.",
-		file: "core/engine/leaseless.go",
+		file: "core/engine/localqueue.go",
 		from: "q.readingHolder = false",
 		to:   "",
 		test: "tests/virtual/TestAcquireDoesNotWaitForItsOwnOwner",

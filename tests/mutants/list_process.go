@@ -25,7 +25,7 @@ var processMutants = []mutant{
 	},
 	{
 		rule: "TryLock does not drop a grant because its context has ended.",
-		file: "core/engine/caller.go",
+		file: "core/engine/lock.go",
 		from: "return r.hold(acquired, c, nil)",
 		to:   "if err := c.ctx.Err(); err != nil { return nil, err }; return r.hold(acquired, c, nil)",
 		test: "core/engine/TestCanceledCallReturnsItsLeaseOrReleasesTheLock",
@@ -39,7 +39,7 @@ var processMutants = []mutant{
 	},
 	{
 		rule: "A release that completes does not hide a later one from TryLock.",
-		file: "core/engine/release.go",
+		file: "core/engine/pendingrelease.go",
 		from: "if p.latest[r.key()] == r {",
 		to:   "if true {",
 		test: "core/engine/TestTryLockFollowsTheLaterOfTwoReleases",
