@@ -65,7 +65,8 @@ const (
 	ReleaseRequested Kind = "release requested"
 	// Released means that the holder has released the lease. It sets Took. Err is set if the nodes
 	// did not confirm the release, which is then retried in the background. Reason is [Closed] or
-	// [Expired] if the lease ended for that reason instead.
+	// [Expired] if the lease ended for that reason instead. If the lock has passed to another goroutine, this event
+	// can follow that one's [Acquired], and nothing is retried.
 	Released Kind = "released"
 	// Lost means that mutual exclusion could no longer be guaranteed. It sets Took, Err and Reason.
 	Lost Kind = "lost"
