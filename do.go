@@ -2,7 +2,6 @@ package redlatch
 
 import (
 	"context"
-	"errors"
 
 	"github.com/redlatch/redlatch/internal/failure"
 )
@@ -38,7 +37,7 @@ func Do(ctx context.Context, l Locker, fn func(ctx context.Context) error) error
 func DoWithLease(ctx context.Context, l Locker, fn func(ctx context.Context, lease *Lease) error) error {
 	lease, err := wrap(l).Lock(ctx)
 	if err != nil {
-		return failure.WithMessage(errors.Join(err, ErrNotRun), err.Error())
+		return failure.Also(err, ErrNotRun)
 	}
 	return lease.Run(ctx, func(ctx context.Context) error { return fn(ctx, lease) })
 }

@@ -22,7 +22,7 @@ func (s *Spec) nameKeys(key string) (own, acquire []string) {
 	namer := keys.NewNamer(key, count)
 
 	acquire = append(make([]string, 0, count), namer.Key("", s.HoldersKey))
-	for _, suffix := range []string{"state", "queue", "waiters", "tombstones"} {
+	for _, suffix := range []string{keys.State, keys.Queue, keys.Waiters, keys.Tombstones} {
 		acquire = append(acquire, namer.Key(s.KeyGroup, suffix))
 	}
 	own = slices.Clip(acquire)

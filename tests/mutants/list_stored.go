@@ -4,9 +4,9 @@ var storedMutants = []mutant{
 	// Stored data.
 	{
 		rule: "A stored lock's keys keep their names.",
-		file: "semaphore/semaphore.go",
-		from: `ExtraKey: "slots"`,
-		to:   `ExtraKey: "seats"`,
+		file: "internal/keys/suffixes.go",
+		from: "= \"slots\"",
+		to:   "= \"seats\"",
 		test: "tests/virtual/TestFormat1StaysReadable",
 	},
 	{
