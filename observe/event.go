@@ -16,7 +16,7 @@ type Event struct {
 	Context context.Context
 
 	Lock   string // the lock's name
-	Type   string // the lock's type: "mutex", "rw" or "semaphore"
+	Type   string // the lock's type: "mutex", "rw", "semaphore" or "owned lock"
 	Shared bool   // whether this is the read side of an "rw" lock
 	Fixed  bool   // whether the lock has a fixed TTL, and so may be left to expire
 	ID     string // the ID under which the nodes store the lease

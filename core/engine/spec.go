@@ -7,7 +7,7 @@ import (
 // A Spec describes one way of holding a lock: a mutex, one side of a reader-writer lock, or some
 // permits of a semaphore.
 type Spec struct {
-	// Type is "mutex", "rw" or "semaphore" for this module's locks. It appears in errors and events, and
+	// Type is "mutex", "rw", "semaphore" or "owned lock" for this module's locks. It appears in errors and events, and
 	// locks of different types are never the same lock. The waiters of an "rw" lock poll as for a shared one.
 	Type      string
 	Kind      *Kind
