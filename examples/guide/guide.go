@@ -1,5 +1,5 @@
-// Package guide has the code that docs/guide.md and docs/troubleshooting.md show. Its tests run that code, and check
-// that the documents show nothing else.
+// Package guide has the code that docs/guide.md and docs/troubleshooting.md show, and that docs/testing-your-code.md
+// tests. Its tests run that code, and check that the documents show nothing else.
 package guide
 
 import (
