@@ -16,7 +16,7 @@ import (
 //
 // A promotion holds back only the clients that have just seen an outage, so that a planned failover costs nothing. The
 // others cache the script at once. So each gated script has a strict twin with another digest, which clients use after
-// an outage, and which none caches during the period after a promotion.
+// an outage, and which none caches on a replica or during the period after a promotion.
 
 //go:embed gate.lua
 var gateLua string
@@ -26,7 +26,7 @@ var gateLua string
 func (s *Script) Gated() *Script {
 	gated := s.Prepend(gateLua)
 	strict := gated.Prepend("-- strict")
-	gated.strict, strict.strict = strict, strict
+	gated.strict, strict.strict, strict.ordinary = strict, strict, gated
 	return gated
 }
 
@@ -38,14 +38,18 @@ func withStrictScripts(calls []*Call) []*Call {
 	calls = slices.Clone(calls)
 	for i, c := range calls {
 		if c.Script.isGated() {
-			calls[i] = &Call{Script: c.Script.strict, Keys: c.Keys, Args: c.Args, Replicate: c.Replicate}
+			calls[i] = c.withScript(c.Script.strict)
 		}
 	}
 	return calls
 }
 
+func (c *Call) withScript(script *Script) *Call {
+	return &Call{Script: script, Keys: c.Keys, Args: c.Args, Replicate: c.Replicate}
+}
+
 // enforceGracePeriod replaces NOSCRIPT in the replies of gated scripts with an error, if their sources must not be sent
-// yet. It returns an error if the server did not answer in time.
+// yet. On a replica, it replaces the strict twins in calls. It returns an error if the server did not answer in time.
 func (n *Node) enforceGracePeriod(ctx context.Context, calls []*Call, replies []any, pipelined bool) error {
 	var gated []int
 	for i, c := range calls {
@@ -75,9 +79,12 @@ func (n *Node) enforceGracePeriod(ctx context.Context, calls []*Call, replies []
 		time.AfterFunc(tuning.RestartGrace, func() { n.cacheGatedScript(script.strict, key, pipelined) })
 	}
 
-	if refusal != nil {
-		for _, i := range gated {
+	for _, i := range gated {
+		switch c := calls[i]; {
+		case refusal != nil:
 			replies[i] = refusal
+		case start.isReplica && c.Script.isStrict(): // it would keep the twin, and so have no period once it is promoted
+			calls[i] = c.withScript(c.Script.ordinary)
 		}
 	}
 	return err
@@ -114,7 +121,11 @@ func (n *Node) cacheGatedScript(script *Script, key string, pipelined bool) {
 		return // the engine has closed
 	}
 
-	if _, refusal, err := n.checkGracePeriod(ctx, key, script.isStrict(), pipelined); refusal == nil && err == nil {
+	start, refusal, err := n.checkGracePeriod(ctx, key, script.isStrict(), pipelined)
+	if start.isReplica && script.isStrict() {
+		return
+	}
+	if refusal == nil && err == nil {
 		_, _ = n.evaluate(ctx, []*Call{{Script: script, Keys: []string{key}, Args: []string{""}}}, "EVAL", pipelined)
 	}
 }

@@ -29,6 +29,7 @@ type cachingServer struct {
 	mu          sync.Mutex
 	cache       map[string]bool
 	promotionID string
+	isReplica   int64 // 0 or 1
 	roundTrip   time.Duration
 	hangsUntil  time.Time
 	failures    []error // of the next calls
@@ -78,7 +79,7 @@ func (s *cachingServer) Eval(_ context.Context, source string, _, _ []string) (a
 	defer s.mu.Unlock()
 	s.cache[digest.Of(source)] = true
 	if strings.HasPrefix(source, "-- restart.lua") {
-		return []any{"run", time.Hour.Milliseconds(), int64(0), int64(0), int64(1), s.promotionID}, nil
+		return []any{"run", time.Hour.Milliseconds(), int64(0), int64(0), int64(1), s.isReplica, s.promotionID}, nil
 	}
 	return int64(1), nil
 }
@@ -172,6 +173,25 @@ func TestFirstCallThatTimesOutIsAnOutage(t *testing.T) {
 		want.Equal(t, "held back", isHeldBack(t, node), true)
 		time.Sleep(time.Minute)
 	})
+}
+
+// The clients' address may move before the replica is promoted.
+func TestReplicaThatWasReachedEarlyStillGetsAGracePeriod(t *testing.T) {
+	const roundTrip = 100 * ms
+	for _, timeout := range []time.Duration{time.Second, 3 * roundTrip / 2} {
+		synctest.Test(t, func(t *testing.T) {
+			server := newCachingServer()
+			server.isReplica, server.roundTrip = 1, roundTrip
+			server.failNext(errRefused)
+			node := newNode(t, &core.Options{Timeout: timeout}, server)
+			want.ErrorIs(t, callGated(t, node), errRefused)
+			want.Equal(t, "held back by the replica", isHeldBack(t, node), false)
+			time.Sleep(time.Second)
+
+			server.change(func() { server.isReplica, server.promotionID, server.roundTrip = 0, "id", ms })
+			want.Equal(t, "held back after the promotion", isHeldBack(t, node), true)
+		})
+	}
 }
 
 func TestPromotionHoldsAClientBackOnlyOnce(t *testing.T) {
