@@ -5,7 +5,9 @@ package transport_test
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -159,6 +161,26 @@ func TestFailedCopyIsAnOutageEvenIfAnotherIsAnswered(t *testing.T) {
 		want.Equal(t, "held back", isHeldBack(t, node), true)
 		time.Sleep(time.Second)
 	})
+}
+
+// A proxy without a server accepts each connection and then closes it. go-redis takes seconds to give up on that.
+func TestConnectionsThatKeepBreakingAreAnOutage(t *testing.T) {
+	for _, tt := range []struct {
+		breaks    int
+		roundTrip time.Duration
+		isOutage  bool
+	}{{20, 100 * ms, true}, {20, ms, false}, {3, 150 * ms, false}} {
+		synctest.Test(t, func(t *testing.T) {
+			server := newCachingServer()
+			server.failOver("id")
+			server.roundTrip, server.failures = tt.roundTrip, slices.Repeat([]error{io.EOF}, tt.breaks)
+			c := newCall(t, "key")
+			c.Script = gatedScript
+			err := newNode(t, nil, server).SendAndWait(transport.CheckLane, c).Err // which sends only one copy at a time
+			want.Equal(t, fmt.Sprint("held back after ", tt), errors.As(err, new(*transport.GracePeriodError)), tt.isOutage)
+			time.Sleep(time.Minute)
+		})
+	}
 }
 
 func TestFirstCallThatTimesOutIsAnOutage(t *testing.T) {
