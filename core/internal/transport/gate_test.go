@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net"
 	"slices"
 	"strings"
 	"sync"
@@ -107,6 +108,7 @@ func TestWhoObservesAGracePeriodAfterAPromotion(t *testing.T) {
 		"the cluster has been down":     {errors.New("CLUSTERDOWN The cluster is down"), 0, "id", true},
 		"there was no outage":           {nil, 0, "id", false},
 		"one connection has broken":     {io.EOF, 0, "id", false},
+		"the client has closed one":     {net.ErrClosed, 0, "id", false},
 		"the pool has been full":        {core.ErrPoolExhausted, 0, "id", false},
 		"the outage was a while back":   {errRefused, tuning.MaxRecoveryTime, "id", false},
 		"the server was never promoted": {errRefused, 0, "", false},
