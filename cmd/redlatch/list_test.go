@@ -190,6 +190,17 @@ func TestListCountsAReplicaAsAFailedNode(t *testing.T) {
 	sh.withNodes(sh.nodes[0], deadAddr, replica.Options().Addr).run(`redlatch ls`).expect(69, "a replica of")
 }
 
+func TestShowRecognizesAReplicaForAUserWhoMayOnlyRead(t *testing.T) {
+	server := startServer(t)
+	setUser(t, "reset on >secret ~* +@all -@write +eval +evalsha", server)
+	sh := newShell(t, 0).withNodes("redis://redlatch:secret@" + server.Options().Addr)
+	sh.run(`redlatch show job`).expect(0, "is free")
+
+	host, port, _ := net.SplitHostPort(deadAddr)
+	check(t, server.Do(t.Context(), "REPLICAOF", host, port).Err())
+	sh.run(`redlatch show job`).expect(69, "READONLY", "is a replica")
+}
+
 func TestListRefusesOneShardButNotAStandaloneServer(t *testing.T) {
 	c := startTestCluster(t)
 	shard, standalone := c.shards[0], startServer(t)

@@ -504,15 +504,15 @@ var callerMutants = []mutant{
 	{
 		rule: "A replica does not call a lock free.",
 		file: "admin/lua/inspect.lua",
-		from: "if #holders == 0 and isReplica()",
-		to:   "if false",
+		from: "refusal = #holders == 0",
+		to:   "refusal = false",
 		test: "tests/virtual/TestReplicaDoesNotCallALockFree",
 	},
 	{
 		rule: "A free lock can be inspected on a primary that refuses writes.",
 		file: "admin/lua/inspect.lua",
-		from: " and isReplica() then",
-		to:   " then",
+		from: "if string.find(refusal.err, 'READONLY') then",
+		to:   "if true then",
 		test: "tests/virtual/TestFreeLockCanBeInspectedOnAPrimaryThatRefusesWrites",
 	},
 	{
