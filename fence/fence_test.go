@@ -98,6 +98,11 @@ func TestMySQLRefusesAnOldSnapshot(t *testing.T) {
 	}
 }
 
+func TestMySQLPointsToATableThatIgnoresCase(t *testing.T) {
+	s := newServer() // has a row for "a"
+	want.ErrorContains(t, s.present(t, fence.MySQL, "fences", fence.Token("A", 7)), "the table is not as documented")
+}
+
 func TestMySQLRefusesSeveralRowsForOneLock(t *testing.T) {
 	s := newServer()
 	s.rows = [][]driver.Value{{"a", 0, 0}, {"a", 8, 1}}
@@ -130,10 +135,14 @@ func TestMembersArePresentedInTheOrderOfTheirNames(t *testing.T) {
 	a, b, c := lockMutex(t, "a", 3), lockMutex(t, "b", 1), lockMutex(t, "c", 2)
 	all := core.JoinLeases(t.Context(), core.JoinLeases(t.Context(), c), core.JoinLeases(t.Context(), a, b))
 
+	reused := []fence.Holder{fence.Token("c", 2), fence.All(b, a), b}
+	set := fence.All(reused...)
+	clear(reused)
+
 	postgres := []string{`INSERT [{"a","b","c"} {3,1,2}]`}
 	mysql := []string{"INSERT [a b c]", "SELECT [a b c]", "INSERT [a 3 0 b 1 0 c 2 0]"}
 	for name, statements := range map[string][]string{"Postgres": postgres, "Pgx": postgres, "MySQL": mysql} {
-		for _, holder := range []fence.Holder{all, job{all}, fence.All(fence.Token("c", 2), fence.All(b, a), b)} {
+		for _, holder := range []fence.Holder{all, job{all}, set} {
 			s := newServer()
 			want.NoError(t, s.present(t, functions[name], "fences", holder))
 			want.Equal(t, "the statements of "+name, s.summary(), statements)
