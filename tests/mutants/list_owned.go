@@ -426,6 +426,27 @@ var ownedMutants = []mutant{
 		test: "tests/virtual/TestOwnedSetReportsLostMembersAndReleasesTheRest",
 	},
 	{
+		rule: "Renew fails if any member of a set cannot be renewed.",
+		file: "owned/set.go",
+		from: "case len(failed) > 0:",
+		to:   "case len(failed) == len(s.locks):",
+		test: "tests/virtual/TestOwnedSetIsNeitherConfirmedNorRenewedWithoutOneMember",
+	},
+	{
+		rule: "A set has no SameOwner if any member cannot be confirmed.",
+		file: "owned/try.go",
+		from: "if len(failed) > 0 {",
+		to:   "if len(failed) == len(c.members) {",
+		test: "tests/virtual/TestOwnedSetIsNeitherConfirmedNorRenewedWithoutOneMember",
+	},
+	{
+		rule: "A retry waits briefly for the rest of a set that its owner is committing.",
+		file: "owned/try.go",
+		from: "return !isCommitting,",
+		to:   "return isCommitting || true,",
+		test: "tests/virtual/TestRetryDuringTheCommitOfAnOwnedSetGetsSameOwner",
+	},
+	{
 		rule: "A member that is gone does not hide a release that has failed.",
 		file: "owned/set.go",
 		from: "if len(failed) > 0 {",

@@ -235,8 +235,42 @@ func TestOwnedSetReportsTheErrorThatTheCallerMustActOn(t *testing.T) {
 		set := owned.All(p.OwnedLock("a"), faulty.OwnedLock("b"))
 		w.wantError(errorOf(set.Renew(w.ctx, "alice", time.Minute)), owned.ErrNotLocked)
 		w.wantError(set.Release(w.ctx, "alice"), errNode)
-		w.wantError(errorOf(faulty.ownedSet("b").Renew(w.ctx, "alice", time.Minute)), errNode)
 		w.wantMessage(p.ownedSet("vwxyz").Release(w.ctx, "alice"), `"x": not locked; and 2 more`)
+	})
+}
+
+func TestOwnedSetIsNeitherConfirmedNorRenewedWithoutOneMember(t *testing.T) {
+	runOn1And3(t, func(w *world) {
+		w.ownSet("ab", "alice", time.Minute)
+		p, faulty := w.newProcess(), w.newProcess()
+		faulty.inject("confirm", always, failWith(errRefused))
+		faulty.inject("renew", always, failWith(errRefused))
+		set := owned.All(p.OwnedLock("a"), faulty.OwnedLock("b"))
+		w.wantError(errorOf(set.TryAcquire(w.ctx, "alice", time.Minute, nil)), errNode)
+		w.wantError(errorOf(set.Renew(w.ctx, "alice", time.Minute)), errNode)
+	})
+}
+
+// The retry first finds a with its owner, and b without one.
+func TestRetryDuringTheCommitOfAnOwnedSetGetsSameOwner(t *testing.T) {
+	run(t, 1, func(w *world) {
+		p, slow, retry := w.newProcess(), w.newProcess(), w.newProcess()
+		slow.inject("commit", once, delayRequest(2*fewRoundTrips))
+		locks := []*owned.Lock{p.OwnedLock("a"), slow.OwnedLock("b")}
+		set := owned.All(locks...)
+		clear(locks) // the set has its own copy
+
+		concurrently(2, func(i int) {
+			if i == 0 {
+				w.wantNoError(errorOf(set.TryAcquire(w.ctx, "alice", time.Minute, nil)))
+				return
+			}
+			time.Sleep(fewRoundTrips)
+			var held *owned.HeldError
+			_, err := retry.ownedSet("ab").TryAcquire(w.ctx, "alice", time.Minute, nil)
+			wantEqual(w, "SameOwner", errors.As(err, &held) && held.SameOwner, true)
+		})
+		wantEqual(w, "the retry has tried again", retry.calls("acquire") > 2, true)
 	})
 }
 
