@@ -18,6 +18,9 @@ import (
 //
 // Its methods work on all members concurrently, so they take about as many round trips as those of a Lock, and have the
 // same errors. The records that they return are in the order of the arguments of [All].
+//
+// Each member takes a goroutine during a call. A set of tens of thousands may be too large to acquire within three
+// times [core.Options].Timeout, and then fails with [core.ErrLost].
 type Set struct{ locks []*Lock }
 
 // All returns the set of the given locks. It does not contact the nodes. If there are no locks, if one is nil, or if a
