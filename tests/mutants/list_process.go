@@ -397,8 +397,8 @@ var processMutants = []mutant{
 	{
 		rule: "A shared check that a majority fails is not confirmed.",
 		file: "redlock/grant.go",
-		from: "return awaitHeld(ctx, newTally(g.resource, g.acquisition.Check(ctx)))",
-		to:   "err := awaitHeld(ctx, newTally(g.resource, g.acquisition.Check(ctx))); if err != engine.ErrMissing { return nil }; return err",
+		from: "case unavailable:",
+		to:   "case unavailable + 1:",
 		test: "tests/virtual/TestCheckJudgesRepliesAsAReleaseDoes",
 	},
 	{
