@@ -76,7 +76,7 @@ func (n *Node) enforceGracePeriod(ctx context.Context, calls []*Call, replies []
 
 	// Otherwise the next outage, however much later, would make a planned failover look like a new one.
 	if start.promotionID != "" && !mayFollowCrash {
-		time.AfterFunc(tuning.RestartGrace, func() { n.cacheGatedScript(script.strict, key, pipelined) })
+		time.AfterFunc(tuning.GraceAfterHang, func() { n.cacheGatedScript(script.strict, key, pipelined) })
 	}
 
 	for _, i := range gated {

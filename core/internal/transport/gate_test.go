@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"os"
 	"slices"
 	"strings"
 	"sync"
@@ -214,6 +215,33 @@ func TestReplicaThatWasReachedEarlyStillGetsAGracePeriod(t *testing.T) {
 
 			server.change(func() { server.isReplica, server.promotionID, server.roundTrip = 0, "id", ms })
 			want.Equal(t, "held back after the promotion", isHeldBack(t, node), true)
+		})
+	}
+}
+
+func TestGracePeriodIsLongerAfterAHang(t *testing.T) {
+	for firstFailure, period := range map[error]time.Duration{
+		os.ErrDeadlineExceeded: tuning.GraceAfterHang,
+		errRefused:             tuning.RestartGrace, // the other copies keep dialing, but the server is known to be down
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			server := newCachingServer()
+			node := newNode(t, nil, server)
+			want.NoError(t, callGated(t, node))
+
+			server.failNext(firstFailure)
+			server.change(func() { server.roundTrip = time.Second })
+			time.AfterFunc(ms, func() { server.change(func() { server.hangsUntil = time.Now().Add(time.Minute) }) })
+			want.ErrorIs(t, callGated(t, node), core.ErrNoReply)
+
+			server.failOver("id")
+			server.change(func() { server.roundTrip, server.hangsUntil = 0, time.Time{} })
+			for range 2 {
+				want.Equal(t, "held back", isHeldBack(t, node), true)
+				time.Sleep(period - ms)
+			}
+			want.NoError(t, callGated(t, node))
+			time.Sleep(time.Minute)
 		})
 	}
 }
