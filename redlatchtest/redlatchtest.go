@@ -46,7 +46,7 @@ func New(tb testing.TB, opts *redlatch.Options, nodes ...*Node) *redlatch.Provid
 	if opts != nil {
 		options = *opts
 	}
-	tracker := &leaseTracker{leases: map[string]observe.Event{}}
+	tracker := &leaseTracker{leases: map[leaseKey]observe.Event{}}
 	options.Observer = observe.Combine(tracker.observe, options.Observer)
 
 	locks, err := redlatch.New(&options, scripters...)
@@ -83,8 +83,14 @@ func awaitRetries() {
 // A leaseTracker records the leases that their holders have yet to release.
 type leaseTracker struct {
 	mu        sync.Mutex
-	leases    map[string]observe.Event // the Acquired event of each, by ID
-	graceOver bool                     // from now on, a lease that Close ends has been forgotten by the test
+	leases    map[leaseKey]observe.Event // the Acquired event of each
+	graceOver bool                       // from now on, a lease that Close ends has been forgotten by the test
+}
+
+// A leaseKey identifies a lease. Those of goroutines that pass a lock on share an ID.
+type leaseKey struct {
+	id    string
+	token int64
 }
 
 func (t *leaseTracker) observe(e observe.Event) {
@@ -94,9 +100,9 @@ func (t *leaseTracker) observe(e observe.Event) {
 	endedByCleanup := t.graceOver && e.Reason == observe.Closed
 	switch {
 	case e.Kind == observe.Acquired && !e.Fixed:
-		t.leases[e.ID] = e
+		t.leases[leaseKey{e.ID, e.Token}] = e
 	case e.Kind == observe.Released && !endedByCleanup, e.Kind == observe.Lost:
-		delete(t.leases, e.ID)
+		delete(t.leases, leaseKey{e.ID, e.Token})
 	}
 }
 
