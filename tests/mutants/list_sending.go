@@ -273,7 +273,7 @@ var sendingMutants = []mutant{
 	{
 		rule: "Close ends the probes.",
 		file: "core/engine/close.go",
-		from: "e.transport.StopProbes(ctx)",
+		from: "e.transport.StopBackgroundCalls(ctx)",
 		to:   "",
 		test: "core/engine/TestCloseEndsAProbeForARedirect",
 	},

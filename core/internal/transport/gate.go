@@ -115,7 +115,7 @@ func (n *Node) checkGracePeriod(
 func (n *Node) cacheGatedScript(script *Script, key string, pipelined bool) {
 	defer RecoverAdapterPanic(new(error))
 
-	ctx, cancel := context.WithTimeout(n.group.redirects.ctx, 2*n.group.opts.Timeout) // for two round trips
+	ctx, cancel := context.WithTimeout(n.group.background, 2*n.group.opts.Timeout) // for two round trips
 	defer cancel()
 	if ctx.Err() != nil {
 		return // the engine has closed

@@ -150,7 +150,7 @@ func TestNoProbeIsSentOnceTheyAreStopped(t *testing.T) {
 	fake.Run(t, func(t *testing.T) {
 		server := newReplica(fake.OK)
 		group := newGroup(t, nil, contextIgnorer{server})
-		group.StopProbes(t.Context())
+		group.StopBackgroundCalls(t.Context())
 
 		want.ErrorContains(t, callErr(t, group.Nodes()[0]), "READONLY")
 		want.Equal(t, "time taken", fake.Now(), 0)
