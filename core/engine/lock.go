@@ -10,7 +10,7 @@ import (
 	"github.com/redlatch/redlatch/internal/failure"
 )
 
-// This file has the calls that acquire a lease, from their checks to the choice between waiting and trying.
+// This file has the calls that acquire a lease, from their validation to the choice between waiting and trying.
 
 // Lock implements [core.Locker].
 func (r *Resource) Lock(ctx context.Context) (*core.Lease, error) { return r.acquire(ctx, r.wait) }

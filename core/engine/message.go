@@ -19,6 +19,13 @@ func (a *Acquisition) receive(verb string) {
 	}
 }
 
+// reportRevocation ends the lease, if there is one, because a node has replied that an operator revoked the lock.
+func (a *Acquisition) reportRevocation() {
+	if holder := a.holder.Load(); holder != nil {
+		holder.handleRevocation()
+	}
+}
+
 // listen subscribes to operators' messages until the acquisition stops.
 func (a *Acquisition) listen() {
 	a.mu.Lock()

@@ -17,7 +17,8 @@ func (r *Resource) NumNodes() int { return len(r.nodes) }
 // Quorum returns the number of nodes that form a majority.
 func (r *Resource) Quorum() int { return len(r.nodes)/2 + 1 }
 
-// Grace returns how long a healthy process may need for an exchange with the lock's slowest node.
+// Grace returns how long a healthy process may need for an exchange with the lock's slowest node. It is unrelated to a
+// server's grace period.
 func (r *Resource) Grace() time.Duration {
 	var roundTrip time.Duration
 	for _, n := range r.nodes {

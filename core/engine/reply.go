@@ -17,7 +17,8 @@ const (
 	OK                        // the acquisition holds the lock, or held it until this release
 	Queued                    // the acquisition is waiting in the node's queue
 
-	// revoked means that an operator has revoked the lock. The lease is ended, and algorithms see Refused.
+	// revoked means that an operator has revoked the lock. The lease is ended, and algorithms see Refused from
+	// Extend and OK from Check.
 	revoked
 
 	// unfinished means that an Acquire call has to be sent again. Algorithms never see it.

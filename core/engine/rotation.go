@@ -80,7 +80,8 @@ func (r *rotation) needingShard() (locks []*heldLock) {
 	return locks
 }
 
-// due returns the first lock of every shard, then the second, and so on, until it has tuning.MaxChecksPerInterval.
+// due returns the first lock of every shard, then the second, and so on, until it has tuning.MaxChecksPerInterval
+// locks and one of each shard.
 func (r *rotation) due() (locks []*heldLock) {
 	var next []*list.Element
 	for _, shard := range r.sortedShards() {

@@ -80,7 +80,8 @@ func (h *heldLock) askNodes(ctx context.Context) error {
 }
 
 // Check asks each node whether it has the lock. Unlike [Acquisition.Extend], it works after the lease has ended, and
-// does not retry. Calls that are still queued are dropped when ctx ends.
+// does not retry. Calls that are still queued are dropped when ctx ends. A revocation ends the current lease, and
+// counts as OK.
 func (a *Acquisition) Check(ctx context.Context) <-chan Reply {
 	r := a.resource
 	replies := make(chan Reply, len(r.nodes))
@@ -89,7 +90,7 @@ func (a *Acquisition) Check(ctx context.Context) <-chan Reply {
 		c.Done = func(res transport.Result) {
 			reply := a.decode(n, res)
 			if reply.Status == revoked {
-				a.holder.Load().handleRevocation()
+				a.reportRevocation()
 				reply.Status = OK // a revoked lock stays taken until it is released
 			}
 			replies <- reply

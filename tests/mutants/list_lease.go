@@ -277,4 +277,18 @@ var leaseMutants = []mutant{
 		to:   "",
 		test: "core/TestBindKeepsNoValueOfTheFirstJob",
 	},
+	{
+		rule: "No caller joins a queue once Close has begun.",
+		file: "core/engine/queueset.go",
+		from: "if s.life.isClosed() {",
+		to:   "if false {",
+		test: "core/engine/TestNothingJoinsAnEngineThatHasBegunToClose",
+	},
+	{
+		rule: "No lock is registered as held once Close has begun.",
+		file: "core/engine/heldset.go",
+		from: "if s.life.isClosed() {",
+		to:   "if false {",
+		test: "core/engine/TestNothingJoinsAnEngineThatHasBegunToClose",
+	},
 }

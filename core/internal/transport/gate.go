@@ -74,7 +74,8 @@ func (n *Node) enforceGracePeriod(ctx context.Context, calls []*Call, replies []
 		return context.DeadlineExceeded
 	}
 
-	// Otherwise the next outage, however much later, would make a planned failover look like a new one.
+	// Cache the twin once the period is over, or the next outage, however much later, would make this planned failover
+	// look like a new one.
 	if start.promotionID != "" && !mayFollowCrash {
 		time.AfterFunc(tuning.GraceAfterHang, func() { n.cacheGatedScript(script.strict, key, pipelined) })
 	}
