@@ -49,7 +49,8 @@ func (c *Call) withScript(script *Script) *Call {
 }
 
 // enforceGracePeriod replaces NOSCRIPT in the replies of gated scripts with an error, if their sources must not be sent
-// yet. On a replica, it replaces the strict twins in calls. It returns an error if the server did not answer in time.
+// yet. It may instead replace a strict twin in calls with its ordinary script. It returns an error if the server did
+// not answer in time.
 func (n *Node) enforceGracePeriod(ctx context.Context, calls []*Call, replies []any, pipelined bool) error {
 	var gated []int
 	for i, c := range calls {
@@ -67,9 +68,6 @@ func (n *Node) enforceGracePeriod(ctx context.Context, calls []*Call, replies []
 
 	// If Options.Timeout allows only one round trip, every call times out here, and none would ever send the script.
 	if deadline, _ := ctx.Deadline(); !time.Now().Before(deadline) {
-		if !script.isStrict() { // the timeout is an outage, so the next call needs the twin
-			go n.cacheGatedScript(script.strict, key, pipelined)
-		}
 		n.cacheGatedScript(script, key, pipelined)
 		return context.DeadlineExceeded
 	}
@@ -84,7 +82,7 @@ func (n *Node) enforceGracePeriod(ctx context.Context, calls []*Call, replies []
 		switch c := calls[i]; {
 		case refusal != nil:
 			replies[i] = refusal
-		case start.isReplica && c.Script.isStrict(): // it would keep the twin, and so have no period once it is promoted
+		case c.Script.isStrict() && n.grace.withholdsStrictTwins(start):
 			calls[i] = c.withScript(c.Script.ordinary)
 		}
 	}
@@ -123,10 +121,10 @@ func (n *Node) cacheGatedScript(script *Script, key string, pipelined bool) {
 	}
 
 	start, refusal, err := n.checkGracePeriod(ctx, key, script.isStrict(), pipelined)
-	if start.isReplica && script.isStrict() {
+	if script.isStrict() && n.grace.withholdsStrictTwins(start) {
 		return
 	}
-	if refusal == nil && err == nil {
+	if refusal == nil && err == nil && ctx.Err() == nil {
 		_, _ = n.evaluate(ctx, []*Call{{Script: script, Keys: []string{key}, Args: []string{""}}}, "EVAL", pipelined)
 	}
 }

@@ -246,6 +246,24 @@ func TestGracePeriodIsLongerAfterAHang(t *testing.T) {
 	}
 }
 
+func TestClientThatHasSeenNoHangLeavesTheLongerPeriodInForce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		server := newCachingServer()
+		refused, timedOut := newNode(t, nil, server), newNode(t, &core.Options{Timeout: time.Second}, server)
+		server.failNext(errRefused)
+		want.ErrorIs(t, callGated(t, refused), errRefused)
+		server.change(func() { server.hangsUntil = time.Now().Add(2 * time.Second) })
+		want.ErrorIs(t, callGated(t, timedOut), core.ErrNoReply)
+
+		time.Sleep(2 * time.Second)
+		server.failOver("id")
+		want.Equal(t, "both are held back", isHeldBack(t, refused) && isHeldBack(t, timedOut), true)
+		time.Sleep(tuning.RestartGrace)
+		want.NoError(t, callGated(t, refused))
+		want.Equal(t, "the other is still held back", isHeldBack(t, timedOut), true)
+	})
+}
+
 func TestPromotionHoldsAClientBackOnlyOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		server := newCachingServer()
@@ -289,11 +307,11 @@ func TestNewClientsNeedOneRoundTripOnAPromotedServer(t *testing.T) {
 	})
 }
 
-// Its timeout is an outage, so the next call needs the strict twin.
 func TestClientThatAllowsOneRoundTripFailsOnlyOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const roundTrip = 100 * ms
 		server := newCachingServer()
+		server.failOver("id")
 		server.roundTrip = roundTrip
 		node := newNode(t, &core.Options{Timeout: 3 * roundTrip / 2}, server)
 		want.ErrorIs(t, callGated(t, node), core.ErrNoReply)
