@@ -589,7 +589,7 @@ var callerMutants = []mutant{
 		rule: "Do does not drop a lease because its context has ended.",
 		file: "do.go",
 		from: "if err != nil {",
-		to:   "if err = errors.Join(err, ctx.Err()); err != nil {",
+		to:   "if err = failure.Join(err, ctx.Err()); err != nil {",
 		test: "TestCanceledDoLeavesNoWrappedLockHeld",
 	},
 	{

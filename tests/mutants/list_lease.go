@@ -34,7 +34,7 @@ var leaseMutants = []mutant{
 		rule: "A lease ends as soon as a majority no longer has the lock.",
 		file: "redlock/grant.go",
 		from: "return engine.Instant{}, engine.ErrMissing",
-		to:   "return engine.Instant{}, core.ErrNotAcquired",
+		to:   "return engine.Instant{}, context.DeadlineExceeded",
 		test: "core/engine/TestConfirm",
 	},
 	{
