@@ -6,7 +6,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"runtime"
 	"slices"
 	"strings"
 	"sync"
@@ -288,16 +287,8 @@ func TestForceReleaseSparesAnOrdinaryMutex(t *testing.T) {
 	})
 }
 
-// useOneProcessor is for tests with thousands of callers. Go 1.26's race detector can crash if goroutines of one bubble
-// receive from expired timers in parallel.
-func useOneProcessor(t *testing.T) {
-	procs := runtime.GOMAXPROCS(1)
-	t.Cleanup(func() { runtime.GOMAXPROCS(procs) })
-}
-
 // The third node answers the 256 calls in flight every 2 s, and 400 arrive in that time. Their contexts never end.
 func TestCallsDoNotPileUpBehindOneNode(t *testing.T) {
-	useOneProcessor(t)
 	const roundTrip, interval = 2 * time.Second, 5 * ms
 	get := func(l *owned.Lock) error { _, err := l.Get(context.Background()); return err }
 	release := func(l *owned.Lock) error { return l.Release(context.Background(), "alice") }
@@ -328,7 +319,6 @@ func TestCallsDoNotPileUpBehindOneNode(t *testing.T) {
 }
 
 func TestDistantNodeGetsEveryWriteOfABurst(t *testing.T) {
-	useOneProcessor(t)
 	const calls = 8000
 	for script, call := range map[string]func(*owned.Lock) error{
 		"remove": func(l *owned.Lock) error { return l.Release(context.Background(), "alice") },

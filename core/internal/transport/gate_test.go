@@ -13,12 +13,12 @@ import (
 	"strings"
 	"sync"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/redlatch/redlatch/core"
 	"github.com/redlatch/redlatch/core/internal/transport"
 	"github.com/redlatch/redlatch/internal/digest"
+	"github.com/redlatch/redlatch/internal/testkit/bubble"
 	"github.com/redlatch/redlatch/internal/testkit/want"
 	"github.com/redlatch/redlatch/internal/tuning"
 )
@@ -115,7 +115,7 @@ func TestWhoObservesAGracePeriodAfterAPromotion(t *testing.T) {
 		"the server was never promoted": {errRefused, 0, "", false},
 	} {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			bubble.Test(t, func(t *testing.T) {
 				server := newCachingServer()
 				node := newNode(t, nil, server)
 				want.NoError(t, callGated(t, node))
@@ -139,7 +139,7 @@ func TestWhoObservesAGracePeriodAfterAPromotion(t *testing.T) {
 func TestCallThatOutlastsAFailoverObservesItsGracePeriod(t *testing.T) {
 	const pause = tuning.MaxPlannedPause
 	for hang, isOutage := range map[time.Duration]bool{pause - time.Second: false, pause + time.Second: true} {
-		synctest.Test(t, func(t *testing.T) {
+		bubble.Test(t, func(t *testing.T) {
 			server := newCachingServer()
 			node := newNode(t, &core.Options{Timeout: time.Minute}, server)
 			want.NoError(t, callGated(t, node))
@@ -153,7 +153,7 @@ func TestCallThatOutlastsAFailoverObservesItsGracePeriod(t *testing.T) {
 }
 
 func TestFailedCopyIsAnOutageEvenIfAnotherIsAnswered(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		server := newCachingServer()
 		node := newNode(t, nil, server)
 		want.NoError(t, callGated(t, node))
@@ -173,7 +173,7 @@ func TestConnectionsThatKeepBreakingAreAnOutage(t *testing.T) {
 		roundTrip time.Duration
 		isOutage  bool
 	}{{20, 100 * ms, true}, {20, ms, false}, {3, 150 * ms, false}} {
-		synctest.Test(t, func(t *testing.T) {
+		bubble.Test(t, func(t *testing.T) {
 			server := newCachingServer()
 			server.failOver("id")
 			server.roundTrip, server.failures = tt.roundTrip, slices.Repeat([]error{io.EOF}, tt.breaks)
@@ -187,7 +187,7 @@ func TestConnectionsThatKeepBreakingAreAnOutage(t *testing.T) {
 }
 
 func TestFirstCallThatTimesOutIsAnOutage(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		server := newCachingServer()
 		server.hangsUntil = time.Now().Add(time.Minute)
 		node := newNode(t, &core.Options{Timeout: time.Second}, server)
@@ -204,7 +204,7 @@ func TestFirstCallThatTimesOutIsAnOutage(t *testing.T) {
 func TestReplicaThatWasReachedEarlyStillGetsAGracePeriod(t *testing.T) {
 	const roundTrip = 100 * ms
 	for _, timeout := range []time.Duration{time.Second, 3 * roundTrip / 2} {
-		synctest.Test(t, func(t *testing.T) {
+		bubble.Test(t, func(t *testing.T) {
 			server := newCachingServer()
 			server.isReplica, server.roundTrip = 1, roundTrip
 			server.failNext(errRefused)
@@ -224,7 +224,7 @@ func TestGracePeriodIsLongerAfterAHang(t *testing.T) {
 		os.ErrDeadlineExceeded: tuning.GraceAfterHang,
 		errRefused:             tuning.RestartGrace, // the other copies keep dialing, but the server is known to be down
 	} {
-		synctest.Test(t, func(t *testing.T) {
+		bubble.Test(t, func(t *testing.T) {
 			server := newCachingServer()
 			node := newNode(t, nil, server)
 			want.NoError(t, callGated(t, node))
@@ -247,7 +247,7 @@ func TestGracePeriodIsLongerAfterAHang(t *testing.T) {
 }
 
 func TestClientThatHasSeenNoHangLeavesTheLongerPeriodInForce(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		server := newCachingServer()
 		refused, timedOut := newNode(t, nil, server), newNode(t, &core.Options{Timeout: time.Second}, server)
 		server.failNext(errRefused)
@@ -265,7 +265,7 @@ func TestClientThatHasSeenNoHangLeavesTheLongerPeriodInForce(t *testing.T) {
 }
 
 func TestPromotionHoldsAClientBackOnlyOnce(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		server := newCachingServer()
 		server.failOver("id")
 		node := newNode(t, nil, server)
@@ -279,7 +279,7 @@ func TestPromotionHoldsAClientBackOnlyOnce(t *testing.T) {
 }
 
 func TestPlannedFailoverCostsNothingAtTheNextOutage(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		server := newCachingServer()
 		server.failOver("id")
 		want.NoError(t, callGated(t, newNode(t, nil, server)))
@@ -293,7 +293,7 @@ func TestPlannedFailoverCostsNothingAtTheNextOutage(t *testing.T) {
 }
 
 func TestNewClientsNeedOneRoundTripOnAPromotedServer(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		const roundTrip = 100 * ms
 		server := newCachingServer()
 		server.failOver("id")
@@ -308,7 +308,7 @@ func TestNewClientsNeedOneRoundTripOnAPromotedServer(t *testing.T) {
 }
 
 func TestClientThatAllowsOneRoundTripFailsOnlyOnce(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		const roundTrip = 100 * ms
 		server := newCachingServer()
 		server.failOver("id")
