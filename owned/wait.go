@@ -21,10 +21,10 @@ func (c *acquireCall) wait(ctx context.Context) error {
 	}
 
 	// A single lock goes straight to its queue. A set is tried first, which takes one round trip if it is free, and
-	// finds any member that the owner holds. The wait then outlasts or reports a failure of the nodes.
+	// finds any member that the owner holds. The wait then outlasts or reports an outage of the nodes.
 	var err error
 	if len(c.members) > 1 {
-		if err = c.try(ctx); err == nil || isHeldBy(err, c.owner) {
+		if err = c.try(ctx); err == nil || isHeldBy(err, c.owner) || errors.Is(err, core.ErrInvalid) {
 			return err
 		}
 	}

@@ -363,6 +363,13 @@ var ownedMutants = []mutant{
 		test: "tests/virtual/TestOwnedSetHasSameOwnerOnlyIfEveryMemberIsHeld",
 	},
 	{
+		rule: "A set does not wait for one member if another is invalid.",
+		file: "owned/wait.go",
+		from: " || errors.Is(err, core.ErrInvalid)",
+		to:   "",
+		test: "tests/virtual/TestOwnedSetDoesNotWaitIfAMemberIsInvalid",
+	},
+	{
 		rule: "A set does not wait for a lease in its context.",
 		file: "owned/wait.go",
 		from: "WithSpec(&mutexSpec)",

@@ -337,6 +337,17 @@ func TestOwnedSetDoesNotWaitForALeaseInItsContext(t *testing.T) {
 	})
 }
 
+func TestOwnedSetDoesNotWaitIfAMemberIsInvalid(t *testing.T) {
+	runOn1And3(t, func(w *world) {
+		p := w.newProcess()
+		w.ownSet("a", "bob", time.Minute)
+		lease := w.lock(p.RWMutex("b"))
+
+		w.wantError(w.waitForSet(p, "ab", "alice").result(fewRoundTrips), errNode, redlatch.ErrInvalid)
+		w.release(lease)
+	})
+}
+
 // If callers gave way to each other, they would need many more attempts, or never finish.
 func TestOwnersOfOverlappingSetsAllFinish(t *testing.T) {
 	const callers, rounds = 8, 2
