@@ -24,7 +24,7 @@ import (
 // twice, Do can miss the loss and return nil. It can also report a false loss if the server comes back empty; see
 // [core.Lease.Release]. To check, use DoWithLease and end fn with [core.Lease.Confirm].
 //
-// A release that fails is retried in the background and reported to the observer, but is not an error of Do.
+// A release that fails is reported to the observer, and retried unless the lock has passed on. It is no error of Do.
 // If ctx has ended, as it does on SIGTERM, Do still waits for the release for as long as healthy nodes need. Closing
 // the provider waits for slower ones.
 func Do(ctx context.Context, l Locker, fn func(ctx context.Context) error) error {

@@ -42,7 +42,7 @@ func (s *Set) TryAcquire(ctx context.Context, owner string, ttl time.Duration, d
 }
 
 // Acquire is like [Set.TryAcquire], but waits for other holders as [Lock.Acquire] does. It does not wait if owner holds
-// any of the locks.
+// any of the locks when it is called, or gets the one that it is waiting for.
 //
 // Callers whose sets overlap do not deadlock, whatever the order of the locks. A caller waits in the queue of one lock
 // at a time, and keeps others out of the rest for only about 100 ms plus a few round trips. A set can therefore starve
