@@ -63,8 +63,7 @@ func (n *Node) enforceGracePeriod(ctx context.Context, calls []*Call, replies []
 	}
 
 	script, key := calls[gated[0]].Script, calls[gated[0]].Keys[0]
-	mayFollowCrash := script.isStrict() || n.grace.mayFollowCrash() // the outage may have begun during this call
-	start, refusal, err := n.checkGracePeriod(ctx, key, mayFollowCrash, pipelined)
+	start, refusal, err := n.checkGracePeriod(ctx, script, key, pipelined)
 
 	// If Options.Timeout allows only one round trip, every call times out here, and none would ever send the script.
 	if deadline, _ := ctx.Deadline(); !time.Now().Before(deadline) {
@@ -74,7 +73,7 @@ func (n *Node) enforceGracePeriod(ctx context.Context, calls []*Call, replies []
 
 	// Cache the twin once the period is over, or the next outage, however much later, would make this planned failover
 	// look like a new one.
-	if start.promotionID != "" && !mayFollowCrash {
+	if start.promotionID != "" && !script.isStrict() && refusal == nil {
 		time.AfterFunc(tuning.GraceAfterHang, func() { n.cacheGatedScript(script.strict, key, pipelined) })
 	}
 
@@ -92,7 +91,7 @@ func (n *Node) enforceGracePeriod(ctx context.Context, calls []*Call, replies []
 // checkGracePeriod asks the server that has key whether it may be sent the source of a gated script. If not, refusal
 // says why. err is not nil if the server did not answer.
 func (n *Node) checkGracePeriod(
-	ctx context.Context, key string, mayFollowCrash, pipelined bool,
+	ctx context.Context, script *Script, key string, pipelined bool,
 ) (start serverStart, refusal, err error) {
 	clientAge := time.Since(n.group.createdAt)
 	resp, err := n.evaluate(ctx, []*Call{{Script: restartScript, Keys: []string{key}}}, "EVAL", pipelined)
@@ -107,6 +106,8 @@ func (n *Node) checkGracePeriod(
 	if !ok { // a server that cannot tell must grant locks at once
 		return serverStart{}, nil, nil
 	}
+
+	mayFollowCrash := script.isStrict() || n.grace.mayFollowCrash() // the outage may have begun during this call
 	return start, n.grace.refusal(start, mayFollowCrash), nil
 }
 
@@ -120,7 +121,7 @@ func (n *Node) cacheGatedScript(script *Script, key string, pipelined bool) {
 		return // the engine has closed
 	}
 
-	start, refusal, err := n.checkGracePeriod(ctx, key, script.isStrict(), pipelined)
+	start, refusal, err := n.checkGracePeriod(ctx, script, key, pipelined)
 	if script.isStrict() && n.grace.withholdsStrictTwins(start) {
 		return
 	}

@@ -322,3 +322,26 @@ func TestClientThatAllowsOneRoundTripFailsOnlyOnce(t *testing.T) {
 		}
 	})
 }
+
+// The primary may hang while it is being sent a script, and the client may repeat that on the new one.
+func TestHangAfterAMissingScriptIsAnOutage(t *testing.T) {
+	for _, timeout := range []time.Duration{tuning.MaxPlannedPause, time.Minute} {
+		bubble.Test(t, func(t *testing.T) {
+			const hang = tuning.MaxPlannedPause + time.Second
+			server := newCachingServer()
+			node := newNode(t, &core.Options{Timeout: timeout}, server)
+			want.NoError(t, callErr(t, node))
+			time.AfterFunc(ms/2, func() { server.change(func() { server.hangsUntil = time.Now().Add(hang) }) })
+			time.AfterFunc(hang, func() { server.failOver("id") })
+			defer time.Sleep(time.Minute)
+
+			if timeout < hang {
+				want.ErrorIs(t, callGated(t, node), core.ErrNoReply)
+			}
+			c := newCall(t, "key")
+			c.Script = gatedScript
+			err := node.SendAndWait(transport.CheckLane, c).Err // which sends only one copy at a time
+			want.Equal(t, fmt.Sprint("held back with ", timeout), errors.As(err, new(*transport.GracePeriodError)), true)
+		})
+	}
+}
