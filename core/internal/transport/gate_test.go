@@ -345,3 +345,24 @@ func TestHangAfterAMissingScriptIsAnOutage(t *testing.T) {
 		})
 	}
 }
+
+// The calls to a primary that hangs use up a pool that has a limit.
+func TestFullPoolDoesNotHideAHang(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		server := newCachingServer()
+		node := newNode(t, nil, server)
+		want.NoError(t, callGated(t, node))
+		defer time.Sleep(time.Minute)
+
+		server.failNext(core.ErrPoolExhausted)
+		time.AfterFunc(ms/2, func() { server.change(func() { server.hangsUntil = time.Now().Add(time.Minute) }) })
+		want.ErrorIs(t, callGated(t, node), core.ErrNoReply)
+
+		server.failOver("id")
+		server.change(func() { server.hangsUntil = time.Time{} })
+		for range 2 {
+			want.Equal(t, "held back", isHeldBack(t, node), true)
+			time.Sleep(tuning.RestartGrace)
+		}
+	})
+}
