@@ -12,6 +12,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -364,5 +365,71 @@ func TestFullPoolDoesNotHideAHang(t *testing.T) {
 			want.Equal(t, "held back", isHeldBack(t, node), true)
 			time.Sleep(tuning.RestartGrace)
 		}
+	})
+}
+
+func TestFailureAfterAMissingScriptIsAnOutage(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		server := newCachingServer()
+		refuse := func(context.Context) error { return errRefused }
+		wrapped := &evalHook{cachingServer: server, before: refuse}
+		node := newNode(t, nil, wrapped)
+		want.ErrorIs(t, callGated(t, node), errRefused)
+
+		wrapped.before = nil
+		server.failOver("id")
+		want.Equal(t, "held back", isHeldBack(t, node), true)
+	})
+}
+
+// An evalHook calls before, if that is not nil, ahead of each EVAL, which fails if it does.
+type evalHook struct {
+	*cachingServer
+	before func(context.Context) error
+}
+
+func (h *evalHook) Eval(ctx context.Context, source string, keys, args []string) (any, error) {
+	if h.before != nil {
+		if err := h.before(ctx); err != nil {
+			return nil, err
+		}
+	}
+	return h.cachingServer.Eval(ctx, source, keys, args)
+}
+
+func TestNoScriptIsCachedAfterClose(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		server := &evalHook{cachingServer: newCachingServer()}
+		server.failOver("id")
+		var evals atomic.Int64
+		server.before = func(context.Context) error { evals.Add(1); return nil }
+		group := newGroup(t, nil, server)
+		want.NoError(t, callGated(t, group.Nodes()[0]))
+
+		time.Sleep(tuning.GraceAfterHang - ms/2) // the client is asking whether it may cache the twin
+		before := evals.Load()
+		group.StopBackgroundCalls(t.Context())
+		time.Sleep(time.Minute)
+		want.Equal(t, "later calls", evals.Load()-before, 0)
+	})
+}
+
+func TestClientThatAllowsOneRoundTripLeavesTheLongerPeriodInForce(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		const roundTrip = 100 * ms
+		server := newCachingServer()
+		server.roundTrip = roundTrip
+		hasty, other := newNode(t, &core.Options{Timeout: 3 * roundTrip / 2}, server), newNode(t, nil, server)
+		for _, node := range []*transport.Node{hasty, other} {
+			server.failNext(errRefused)
+			want.ErrorIs(t, callGated(t, node), errRefused)
+		}
+
+		server.failOver("id")
+		for _, idle := range []time.Duration{tuning.RestartGrace + time.Second, time.Second} {
+			want.ErrorIs(t, callGated(t, hasty), core.ErrNoReply)
+			time.Sleep(idle)
+		}
+		want.Equal(t, "the other is held back", isHeldBack(t, other), true)
 	})
 }
