@@ -11,12 +11,12 @@ import (
 )
 
 // The clients enforce a grace period, for scripts that are gated. A server that has restarted or been promoted lacks
-// the scripts, so only a call that finds its script missing has to ask about that. During the period no client sends
-// the source of a gated script, so every client finds it missing.
+// the scripts, so only a call that finds its script missing has to ask about that. During the period after a restart
+// no client sends the source of a gated script, so every client finds it missing.
 //
 // A promotion holds back only the clients that have just seen an outage, so that a planned failover costs nothing. The
 // others cache the script at once. So each gated script has a strict twin with another digest, which clients use after
-// an outage, and which none caches on a replica or during the period after a promotion.
+// an outage, and which none caches on a replica or during the longest period after a promotion.
 
 //go:embed gate.lua
 var gateLua string
