@@ -24,7 +24,7 @@ func (c *acquireCall) wait(ctx context.Context) error {
 	// finds any member that the owner holds. The wait then outlasts or reports an outage of the nodes.
 	var err error
 	if len(c.members) > 1 {
-		if err = c.try(ctx); err == nil || isHeldBy(err, c.owner) || errors.Is(err, core.ErrInvalid) {
+		if err = c.try(ctx); err == nil || isHeldBy(err, c.owner) || isInvalid(err) {
 			return err
 		}
 	}
@@ -39,6 +39,11 @@ func (c *acquireCall) wait(ctx context.Context) error {
 			return err
 		}
 	}
+}
+
+// isInvalid reports whether err says that a lock is invalid, and would still say so once every node has recovered.
+func isInvalid(err error) bool {
+	return errors.Is(err, core.ErrInvalid) && !failure.Any(err, (*core.NodeError).Temporary)
 }
 
 // waitInOrder waits for the first mutex that the latest attempt did not get, and then tries the rest, until it has them

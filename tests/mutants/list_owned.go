@@ -365,9 +365,16 @@ var ownedMutants = []mutant{
 	{
 		rule: "A set does not wait for one member if another is invalid.",
 		file: "owned/wait.go",
-		from: " || errors.Is(err, core.ErrInvalid)",
+		from: " || isInvalid(err)",
 		to:   "",
 		test: "tests/virtual/TestOwnedSetDoesNotWaitIfAMemberIsInvalid",
+	},
+	{
+		rule: "A set waits if a member is invalid only while a node is down.",
+		file: "owned/wait.go",
+		from: " && !failure.Any(err, (*core.NodeError).Temporary)",
+		to:   "",
+		test: "tests/virtual/TestOwnedSetWaitsIfAMemberIsInvalidOnlyDuringAnOutage",
 	},
 	{
 		rule: "A set does not wait for a lease in its context.",

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/redlatch/redlatch"
+	"github.com/redlatch/redlatch/core"
 	"github.com/redlatch/redlatch/owned"
 )
 
@@ -344,6 +345,26 @@ func TestOwnedSetDoesNotWaitIfAMemberIsInvalid(t *testing.T) {
 		lease := w.lock(p.RWMutex("b"))
 
 		w.wantError(w.waitForSet(p, "ab", "alice").result(fewRoundTrips), errNode, redlatch.ErrInvalid)
+		w.release(lease)
+	})
+}
+
+// Only one node has the other kind of lock, so the other two can grant the set once both are in reach.
+func TestOwnedSetWaitsIfAMemberIsInvalidOnlyDuringAnOutage(t *testing.T) {
+	run(t, 3, func(w *world) {
+		w.ownSet("a", "bob", 10*time.Second)
+		onlyFirstNode := func(conns []*conn) []core.Scripter { return fullAdapter(conns[:1]) }
+		lease := w.lock(w.newProcessOn(onlyFirstNode, redlatch.Options{}).RWMutex("b"))
+
+		p := w.newProcess()
+		reconnect := p.conns[1].inject(anyScript, always, failWith(errRefused))
+		w.wantError(errorOf(p.ownedSet("ab").TryAcquire(w.ctx, "alice", time.Minute, nil)), errNode, redlatch.ErrInvalid)
+		alice := w.waitForSet(p, "ab", "alice")
+		time.Sleep(time.Second)
+		w.wantWaiting(alice)
+
+		reconnect()
+		w.wantNoError(alice.result(time.Minute))
 		w.release(lease)
 	})
 }
