@@ -24,8 +24,11 @@ func (c *acquireCall) wait(ctx context.Context) error {
 	// finds any member that the owner holds. The wait then outlasts or reports an outage of the nodes.
 	var err error
 	if len(c.members) > 1 {
-		if err = c.try(ctx); err == nil || isHeldBy(err, c.owner) || isInvalid(err) {
+		if err = c.try(ctx); err == nil || isHeldBy(err, c.owner) {
 			return err
+		}
+		if i := slices.IndexFunc(c.members, (*member).isInvalid); i >= 0 {
+			return c.members[i].mutexErr
 		}
 	}
 
@@ -41,9 +44,10 @@ func (c *acquireCall) wait(ctx context.Context) error {
 	}
 }
 
-// isInvalid reports whether err says that a lock is invalid, and would still say so once every node has recovered.
-func isInvalid(err error) bool {
-	return errors.Is(err, core.ErrInvalid) && !failure.Any(err, (*core.NodeError).Temporary)
+// isInvalid reports whether the latest attempt found the lock or its keys invalid, and no node's recovery would help.
+func (m *member) isInvalid() bool {
+	invalid := errors.Is(m.mutexErr, core.ErrInvalid) || failure.Classify(m.mutexErr) == failure.Invalid
+	return invalid && !failure.Any(m.mutexErr, (*core.NodeError).Temporary)
 }
 
 // waitInOrder waits for the first mutex that the latest attempt did not get, and then tries the rest, until it has them

@@ -349,6 +349,18 @@ func TestOwnedSetDoesNotWaitIfAMemberIsInvalid(t *testing.T) {
 	})
 }
 
+func TestOwnedSetDoesNotWaitIfAMemberHasTheWrongType(t *testing.T) {
+	runOn1And3(t, func(w *world) {
+		w.ownSet("a", "bob", time.Minute)
+		w.doAll("HSET", "b", "field", "another program's data")
+		w.doAll("PEXPIRE", "b", "60000")
+
+		err := w.waitForSet(w.newProcess(), "ab", "alice").result(fewRoundTrips)
+		w.wantError(err, errNode)
+		w.wantMessage(err, "WRONGTYPE")
+	})
+}
+
 // Only one node has the other kind of lock, so the other two can grant the set once both are in reach.
 func TestOwnedSetWaitsIfAMemberIsInvalidOnlyDuringAnOutage(t *testing.T) {
 	run(t, 3, func(w *world) {
@@ -366,6 +378,21 @@ func TestOwnedSetWaitsIfAMemberIsInvalidOnlyDuringAnOutage(t *testing.T) {
 		reconnect()
 		w.wantNoError(alice.result(time.Minute))
 		w.release(lease)
+	})
+}
+
+// The two other nodes disagree about the holder, so reading it fails with the first node's error.
+func TestOwnedSetWaitsIfAMemberHasTheWrongTypeOnAMinority(t *testing.T) {
+	run(t, 3, func(w *world) {
+		w.nodes[0].do("HSET", "a", "field", "another program's data")
+		w.nodes[0].do("PEXPIRE", "a", "600000")
+		defer w.nodes[0].do("DEL", "a")
+		w.ownSet("a", "bob", 10*time.Second)
+		w.nodes[1].do("DEL", "a")
+
+		p := w.newProcess()
+		w.wantMessage(errorOf(p.ownedSet("ab").TryAcquire(w.ctx, "alice", time.Minute, nil)), "WRONGTYPE")
+		w.wantNoError(w.waitForSet(p, "ab", "alice").result(time.Minute))
 	})
 }
 
