@@ -2,8 +2,7 @@ package admin
 
 import "time"
 
-// A State is a snapshot of a lock's holders and waiters. Its JSON form omits unknown times, except under
-// Go 1.23, which encodes them as the zero time.
+// A State is a snapshot of a lock's holders and waiters. Its JSON form omits unknown times.
 type State struct {
 	Name string `json:"name"`
 	Type string `json:"type"` // "mutex", "rw" or "semaphore"

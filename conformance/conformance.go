@@ -148,8 +148,8 @@ func forEachConcurrently[T any](items []T, f func(T)) {
 }
 
 // Addrs returns the comma-separated addresses in the environment variable REDLATCH_ADDRS, and fails the test if
-// there are none. It is for a module that cannot depend on package redistest, as our own adapters cannot because
-// they support an older Go. The command redistest starts servers and sets the variable.
+// there are none. It is for a module that avoids the many requirements of package redistest, as our own adapters do.
+// The command redistest starts servers and sets the variable.
 func Addrs(t *testing.T) []string {
 	t.Helper()
 	addrs := strings.Fields(strings.ReplaceAll(os.Getenv("REDLATCH_ADDRS"), ",", " "))

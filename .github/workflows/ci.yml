@@ -9,7 +9,7 @@ permissions:
   contents: read
 
 env:
-  GOWORK: 'off' # go.work is for editors, and would make the oldest Go switch to a newer version
+  GOWORK: 'off' # go.work is for editors
   REDLATCH_SERVERS: containers # the official images; a missing server fails its tests, but two of the command's skip without root
 
 jobs:
@@ -67,27 +67,3 @@ jobs:
           go-version-file: go.work
           cache-dependency-path: '**/go.sum'
       - run: make test-rest
-
-  test-oldest-go:
-    runs-on: ubuntu-24.04
-    timeout-minutes: 20
-    steps:
-      - uses: actions/checkout@v7
-      - uses: actions/setup-go@v7
-        with:
-          go-version-file: go.mod
-          cache: false
-      - name: Record the oldest Go's folder
-        env:
-          GOTOOLCHAIN: local
-        run: echo "GOROOT_OLDEST=$(go env GOROOT)" >>"$GITHUB_ENV"
-      - uses: actions/setup-go@v7
-        with:
-          go-version-file: go.work
-          cache-dependency-path: '**/go.sum'
-
-      - name: Check that the oldest Go is the one in go.mod
-        run: |
-          oldest=$(sed -n 's/^go \(1\.[0-9]*\).*/\1/p' go.mod)
-          GOTOOLCHAIN=local "$GOROOT_OLDEST/bin/go" version | grep -F " go$oldest."
-      - run: make test-oldest-go

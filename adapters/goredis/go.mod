@@ -1,6 +1,6 @@
 module github.com/redlatch/redlatch/adapters/goredis
 
-go 1.23.0
+go 1.27.0
 
 require (
 	github.com/redis/go-redis/v9 v9.7.3 // the oldest supported version

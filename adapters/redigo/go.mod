@@ -1,6 +1,6 @@
 module github.com/redlatch/redlatch/adapters/redigo
 
-go 1.23.0
+go 1.27.0
 
 require (
 	github.com/gomodule/redigo v1.8.9 // the oldest supported version

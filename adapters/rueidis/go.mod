@@ -1,6 +1,6 @@
 module github.com/redlatch/redlatch/adapters/rueidis
 
-go 1.23.0
+go 1.27.0
 
 require (
 	github.com/redis/rueidis v1.0.59 // the oldest supported version

@@ -1,7 +1,5 @@
 // Code generated from adapters/rueidis/cluster_test.go by scripts/valkeygo.sh; DO NOT EDIT.
 
-//go:build go1.25
-
 package valkeygo_test
 
 import (

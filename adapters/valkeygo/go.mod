@@ -1,6 +1,6 @@
 module github.com/redlatch/redlatch/adapters/valkeygo
 
-go 1.23.0
+go 1.27.0
 
 require (
 	github.com/redlatch/redlatch v0.0.0

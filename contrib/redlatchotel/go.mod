@@ -1,6 +1,6 @@
 module github.com/redlatch/redlatch/contrib/redlatchotel
 
-go 1.26.0
+go 1.27.0
 
 require (
 	github.com/redlatch/redlatch v0.0.0

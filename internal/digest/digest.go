@@ -2,6 +2,7 @@
 package digest
 
 import (
+	"crypto/fips140"
 	"crypto/sha1"
 	"encoding/hex"
 )
@@ -10,6 +11,6 @@ import (
 // under GODEBUG=fips140=only, where SHA-1 would otherwise panic.
 func Of(script string) string {
 	var sum [sha1.Size]byte
-	withoutFIPSEnforcement(func() { sum = sha1.Sum([]byte(script)) })
+	fips140.WithoutEnforcement(func() { sum = sha1.Sum([]byte(script)) })
 	return hex.EncodeToString(sum[:])
 }

@@ -1,5 +1,3 @@
-//go:build go1.25
-
 // Package bubble runs tests in virtual time, also under the race detector.
 package bubble
 

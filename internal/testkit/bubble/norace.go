@@ -1,4 +1,4 @@
-//go:build go1.25 && !race
+//go:build !race
 
 package bubble
 

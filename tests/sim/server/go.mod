@@ -1,7 +1,7 @@
 // The path is inside redlatchtest, because only such a package may import redlatchtest/internal/server.
 module github.com/redlatch/redlatch/redlatchtest/simserver
 
-go 1.26.0
+go 1.27.0
 
 require github.com/redlatch/redlatch/redlatchtest v0.0.0
 
