@@ -9,7 +9,6 @@ import (
 	"github.com/redis/rueidis"
 
 	adapter "github.com/redlatch/redlatch/adapters/rueidis"
-	"github.com/redlatch/redlatch/internal/testkit/bubble"
 )
 
 // A waitingClient sends nothing. It calls wait instead, as a cluster client may wait for a shard to get a primary.
@@ -38,7 +37,7 @@ func TestOnlyAClusterClientIsToldToStopWaiting(t *testing.T) {
 		rueidis.ClientModeSentinel:   outage,
 		rueidis.ClientModeStandalone: outage,
 	} {
-		bubble.Test(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			start := time.Now()
 			client := waitingClient{mode: mode, wait: func(sendCtx context.Context) {
 				for sendCtx.Err() == nil && time.Since(start) < outage {
@@ -58,7 +57,7 @@ func TestOnlyAClusterClientIsToldToStopWaiting(t *testing.T) {
 // A cluster client does not look for a new primary if a call fails after its context has ended. With
 // DisableAutoPipelining, it would then stay with a hung one.
 func TestClusterClientIsNotShownTheEndOfTheCallsContext(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		callCtx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
 

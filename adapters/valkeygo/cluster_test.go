@@ -11,7 +11,6 @@ import (
 	"github.com/valkey-io/valkey-go"
 
 	adapter "github.com/redlatch/redlatch/adapters/valkeygo"
-	"github.com/redlatch/redlatch/internal/testkit/bubble"
 )
 
 // A waitingClient sends nothing. It calls wait instead, as a cluster client may wait for a shard to get a primary.
@@ -40,7 +39,7 @@ func TestOnlyAClusterClientIsToldToStopWaiting(t *testing.T) {
 		valkey.ClientModeSentinel:   outage,
 		valkey.ClientModeStandalone: outage,
 	} {
-		bubble.Test(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			start := time.Now()
 			client := waitingClient{mode: mode, wait: func(sendCtx context.Context) {
 				for sendCtx.Err() == nil && time.Since(start) < outage {
@@ -60,7 +59,7 @@ func TestOnlyAClusterClientIsToldToStopWaiting(t *testing.T) {
 // A cluster client does not look for a new primary if a call fails after its context has ended. With
 // DisableAutoPipelining, it would then stay with a hung one.
 func TestClusterClientIsNotShownTheEndOfTheCallsContext(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		callCtx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
 

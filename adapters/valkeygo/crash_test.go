@@ -11,12 +11,12 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/valkey-io/valkey-go"
 
 	adapter "github.com/redlatch/redlatch/adapters/valkeygo"
-	"github.com/redlatch/redlatch/internal/testkit/bubble"
 )
 
 // A crashingServer replies to every command with 1, after a millisecond. It has no socket, so it works in virtual time.
@@ -60,7 +60,7 @@ func eval(s *adapter.Scripter) error {
 
 // A machine that crashes closes no connections, and the checks of leases must reach the server that replaces it.
 func TestCallsAvoidASharedConnectionThatHasGoneSilent(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		server := &crashingServer{isSilent: true}
 		s := server.connect(t, valkey.ClientOption{})
 		server.crashes.Add(1)
@@ -83,7 +83,7 @@ func TestCallsAvoidASharedConnectionThatHasGoneSilent(t *testing.T) {
 }
 
 func TestCallsAvoidAPoolWhoseConnectionsHaveBeenClosed(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		const idle = 200
 		server := new(crashingServer)
 		s := server.connect(t, valkey.ClientOption{DisableAutoPipelining: true})

@@ -8,10 +8,10 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/redlatch/redlatch/internal/dispatch"
-	"github.com/redlatch/redlatch/internal/testkit/bubble"
 	"github.com/redlatch/redlatch/internal/testkit/want"
 	"github.com/redlatch/redlatch/internal/tuning"
 	"github.com/redlatch/redlatch/observe"
@@ -24,7 +24,7 @@ func TestNilQueueDiscardsEvents(t *testing.T) {
 }
 
 func TestEventsBeyondTheLimitAreCountedAsDropped(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		var got []observe.Event
 		q := dispatch.NewQueue(func(e observe.Event) { got = append(got, e) })
 		for i := range tuning.MaxQueuedEvents + 3 {
@@ -47,7 +47,7 @@ func TestEventsBeyondTheLimitAreCountedAsDropped(t *testing.T) {
 }
 
 func TestStuckObserverBlocksNothing(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		var calls atomic.Int32
 		unblock := make(chan struct{})
 		q := dispatch.NewQueue(func(observe.Event) { calls.Add(1); <-unblock })
@@ -71,7 +71,7 @@ func TestDeliverySurvivesPanicAndGoexit(t *testing.T) {
 	log.SetOutput(&logged) // the default slog logger writes there
 	defer log.SetOutput(os.Stderr)
 
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		calls := 0
 		q := dispatch.NewQueue(func(observe.Event) {
 			if calls++; calls == 2 {

@@ -7,7 +7,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/redlatch/redlatch/internal/testkit/bubble"
 	"github.com/redlatch/redlatch/internal/testkit/want"
 	"github.com/redlatch/redlatch/internal/tuning"
 	"github.com/redlatch/redlatch/internal/workers"
@@ -20,7 +19,7 @@ func TestTasksRunConcurrentlyAndWorkersExit(t *testing.T) {
 		"canceled": func(cancel context.CancelFunc) { cancel() },
 	} {
 		t.Run(name, func(t *testing.T) {
-			bubble.Test(t, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
 				ctx, cancel := context.WithCancel(context.Background())
 				pool := workers.NewPool(ctx)
 

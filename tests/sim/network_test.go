@@ -12,10 +12,10 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/redlatch/redlatch/core"
-	"github.com/redlatch/redlatch/internal/testkit/bubble"
 	"github.com/redlatch/redlatch/tests/sim"
 )
 
@@ -33,7 +33,7 @@ type fixture struct {
 
 func withFixture(t *testing.T, name string, test func(f *fixture)) {
 	t.Run(name, func(t *testing.T) {
-		bubble.Test(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			stats := &sim.Stats{}
 			c := sim.New(sim.Config{Nodes: 1, Clients: 1}, stats)
 			c.Clients[0].ReadTimeout = 2 * second

@@ -5,9 +5,9 @@ import (
 	"math/rand/v2"
 	"slices"
 	"testing"
+	"testing/synctest"
 	"time"
 
-	"github.com/redlatch/redlatch/internal/testkit/bubble"
 	"github.com/redlatch/redlatch/tests/checker"
 	"github.com/redlatch/redlatch/tests/sim"
 	"github.com/redlatch/redlatch/tests/workload"
@@ -59,7 +59,7 @@ type process struct {
 
 // simulate carries out a plan in virtual time. The bubble fails the test if any goroutine is left at the end.
 func simulate(t *testing.T, p *plan) (res *result) {
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		r := &run{plan: p, t: t, random: chooser{rand.New(rand.NewPCG(p.cluster.Seed, 1))}, stats: &sim.Stats{}}
 		r.network = sim.New(p.cluster, r.stats)
 		defer r.network.SeedLibrary()()

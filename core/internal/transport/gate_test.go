@@ -12,12 +12,12 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/redlatch/redlatch/core"
 	"github.com/redlatch/redlatch/core/internal/transport"
 	"github.com/redlatch/redlatch/internal/digest"
-	"github.com/redlatch/redlatch/internal/testkit/bubble"
 	"github.com/redlatch/redlatch/internal/testkit/want"
 	"github.com/redlatch/redlatch/internal/tuning"
 )
@@ -114,7 +114,7 @@ func TestWhoObservesAGracePeriodAfterAPromotion(t *testing.T) {
 		"the server was never promoted": {errRefused, 0, "", false},
 	} {
 		t.Run(name, func(t *testing.T) {
-			bubble.Test(t, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
 				server := newCachingServer()
 				node := newNode(t, nil, server)
 				want.NoError(t, callGated(t, node))
@@ -138,7 +138,7 @@ func TestWhoObservesAGracePeriodAfterAPromotion(t *testing.T) {
 func TestCallThatOutlastsAFailoverObservesItsGracePeriod(t *testing.T) {
 	const pause = tuning.MaxPlannedPause
 	for hang, isOutage := range map[time.Duration]bool{pause - time.Second: false, pause + time.Second: true} {
-		bubble.Test(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			server := newCachingServer()
 			node := newNode(t, &core.Options{Timeout: time.Minute}, server)
 			want.NoError(t, callGated(t, node))
@@ -152,7 +152,7 @@ func TestCallThatOutlastsAFailoverObservesItsGracePeriod(t *testing.T) {
 }
 
 func TestFailedCopyIsAnOutageEvenIfAnotherIsAnswered(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		server := newCachingServer()
 		node := newNode(t, nil, server)
 		want.NoError(t, callGated(t, node))
@@ -172,7 +172,7 @@ func TestConnectionsThatKeepBreakingAreAnOutage(t *testing.T) {
 		roundTrip time.Duration
 		isOutage  bool
 	}{{20, 100 * ms, true}, {20, ms, false}, {3, 150 * ms, false}} {
-		bubble.Test(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			server := newCachingServer()
 			server.failOver("id")
 			server.roundTrip, server.failures = tt.roundTrip, slices.Repeat([]error{io.EOF}, tt.breaks)
@@ -186,7 +186,7 @@ func TestConnectionsThatKeepBreakingAreAnOutage(t *testing.T) {
 }
 
 func TestFirstCallThatTimesOutIsAnOutage(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		server := newCachingServer()
 		server.hangsUntil = time.Now().Add(time.Minute)
 		node := newNode(t, &core.Options{Timeout: time.Second}, server)
@@ -203,7 +203,7 @@ func TestFirstCallThatTimesOutIsAnOutage(t *testing.T) {
 func TestReplicaThatWasReachedEarlyStillGetsAGracePeriod(t *testing.T) {
 	const roundTrip = 100 * ms
 	for _, timeout := range []time.Duration{time.Second, 3 * roundTrip / 2} {
-		bubble.Test(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			server := newCachingServer()
 			server.isReplica, server.roundTrip = 1, roundTrip
 			server.failNext(errRefused)
@@ -223,7 +223,7 @@ func TestGracePeriodIsLongerAfterAHang(t *testing.T) {
 		os.ErrDeadlineExceeded: tuning.GraceAfterHang,
 		errRefused:             tuning.RestartGrace, // the other copies keep dialing, but the server is known to be down
 	} {
-		bubble.Test(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			server := newCachingServer()
 			node := newNode(t, nil, server)
 			want.NoError(t, callGated(t, node))
@@ -246,7 +246,7 @@ func TestGracePeriodIsLongerAfterAHang(t *testing.T) {
 }
 
 func TestClientThatHasSeenNoHangLeavesTheLongerPeriodInForce(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		server := newCachingServer()
 		refused, timedOut := newNode(t, nil, server), newNode(t, &core.Options{Timeout: time.Second}, server)
 		server.failNext(errRefused)
@@ -264,7 +264,7 @@ func TestClientThatHasSeenNoHangLeavesTheLongerPeriodInForce(t *testing.T) {
 }
 
 func TestPromotionHoldsAClientBackOnlyOnce(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		server := newCachingServer()
 		server.failOver("id")
 		node := newNode(t, nil, server)
@@ -278,7 +278,7 @@ func TestPromotionHoldsAClientBackOnlyOnce(t *testing.T) {
 }
 
 func TestPlannedFailoverCostsNothingAtTheNextOutage(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		server := newCachingServer()
 		server.failOver("id")
 		want.NoError(t, callGated(t, newNode(t, nil, server)))
@@ -292,7 +292,7 @@ func TestPlannedFailoverCostsNothingAtTheNextOutage(t *testing.T) {
 }
 
 func TestNewClientsNeedOneRoundTripOnAPromotedServer(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		const roundTrip = 100 * ms
 		server := newCachingServer()
 		server.failOver("id")
@@ -307,7 +307,7 @@ func TestNewClientsNeedOneRoundTripOnAPromotedServer(t *testing.T) {
 }
 
 func TestClientThatAllowsOneRoundTripFailsOnlyOnce(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		const roundTrip = 100 * ms
 		server := newCachingServer()
 		server.failOver("id")
@@ -325,7 +325,7 @@ func TestClientThatAllowsOneRoundTripFailsOnlyOnce(t *testing.T) {
 // The primary may hang while it is being sent a script, and the client may repeat that on the new one.
 func TestHangAfterAMissingScriptIsAnOutage(t *testing.T) {
 	for _, timeout := range []time.Duration{tuning.MaxPlannedPause, time.Minute} {
-		bubble.Test(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			const hang = tuning.MaxPlannedPause + time.Second
 			server := newCachingServer()
 			node := newNode(t, &core.Options{Timeout: timeout}, server)
@@ -347,7 +347,7 @@ func TestHangAfterAMissingScriptIsAnOutage(t *testing.T) {
 
 // The calls to a primary that hangs use up a pool that has a limit.
 func TestFullPoolDoesNotHideAHang(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		server := newCachingServer()
 		node := newNode(t, nil, server)
 		want.NoError(t, callGated(t, node))
@@ -367,7 +367,7 @@ func TestFullPoolDoesNotHideAHang(t *testing.T) {
 }
 
 func TestFailureAfterAMissingScriptIsAnOutage(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		server := newCachingServer()
 		refuse := func(context.Context) error { return errRefused }
 		wrapped := &evalHook{cachingServer: server, before: refuse}
@@ -396,7 +396,7 @@ func (h *evalHook) Eval(ctx context.Context, source string, keys, args []string)
 }
 
 func TestNoScriptIsCachedAfterClose(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		server := &evalHook{cachingServer: newCachingServer()}
 		server.failOver("id")
 		var evals atomic.Int64
@@ -413,7 +413,7 @@ func TestNoScriptIsCachedAfterClose(t *testing.T) {
 }
 
 func TestClientThatAllowsOneRoundTripLeavesTheLongerPeriodInForce(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		const roundTrip = 100 * ms
 		server := newCachingServer()
 		server.roundTrip = roundTrip

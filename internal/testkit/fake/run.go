@@ -13,7 +13,6 @@ import (
 	"github.com/redlatch/redlatch/core"
 	"github.com/redlatch/redlatch/core/engine"
 	"github.com/redlatch/redlatch/internal/random"
-	"github.com/redlatch/redlatch/internal/testkit/bubble"
 	"github.com/redlatch/redlatch/internal/testkit/want"
 	"github.com/redlatch/redlatch/observe"
 )
@@ -27,7 +26,7 @@ func Run(t *testing.T, test func(t *testing.T)) {
 	t.Helper()
 	defer random.Replace(new(midpoints))()
 
-	bubble.Test(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		t.Cleanup(func() { time.Sleep(2 * time.Hour) }) // for the handlers that are still sleeping
 		test(t)
 	})
