@@ -2,7 +2,7 @@
 # Runs the linters, and checks the go.mod files and the generated code. It needs luacheck.
 source "$(dirname "$0")/lib.sh"
 
-golangci_lint=github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v2.15.0
+golangci_lint=github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v2.16.0
 scratch=$(mktemp -d)
 trap 'rm -rf "$scratch"' EXIT
 
