@@ -4,9 +4,9 @@ go 1.27.0
 
 require (
 	github.com/redlatch/redlatch v0.0.0
-	github.com/valkey-io/valkey-go v1.0.67 // the oldest supported version
+	github.com/valkey-io/valkey-go v1.0.81
 )
 
-require golang.org/x/sys v0.31.0 // indirect
+require golang.org/x/sys v0.50.0 // indirect
 
 replace github.com/redlatch/redlatch => ../..

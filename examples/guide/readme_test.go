@@ -144,7 +144,7 @@ func writeModule(t *testing.T, files map[string]string) string {
 		t.Fatal(err)
 	}
 
-	// The module gets the adapter that it imports, and with it the oldest client that the adapter supports.
+	// The module gets the adapter that it imports, and with it the client that the adapter requires.
 	sources := strings.Join(slices.Collect(maps.Values(files)), "\n")
 	files["go.mod"] = fmt.Sprintf("module example.com/program\nrequire %s v0.0.0\nreplace %[1]s => %q\n", modulePath, root)
 	for _, match := range regexp.MustCompile(`/(adapters/\w+)"`).FindAllStringSubmatch(sources, -1) {

@@ -124,7 +124,6 @@ func dialValkeyExample(t testing.TB, e endpoint) core.Scripter {
 
 // docs/clients.md shows the next function.
 
-// connect needs rueidis 1.0.63 or later. Older versions return a nil pointer that passes the check below.
 func connect(addr string) (rueidis.Client, error) {
 	client, err := rueidis.NewClient(rueidis.ClientOption{InitAddress: []string{addr}, ForceSingleClient: true})
 	if client != nil && err != nil {
