@@ -4,10 +4,10 @@
 #
 #   scripts/packages.sh DIR [linux/amd64 ...]    # the default is Linux, macOS and Windows on amd64 and arm64
 #
-# It needs GNU tar, zip for Windows, and Go 1.26.4 or later for nfpm.
+# It needs GNU tar, zip for Windows, and Go 1.27.4 or later for nfpm.
 set -euo pipefail
 
-nfpm=github.com/goreleaser/nfpm/v2/cmd/nfpm@v2.48.0
+nfpm=github.com/goreleaser/nfpm/v2/cmd/nfpm@v2.49.1
 
 if [ $# -eq 0 ]; then
 	echo "usage: scripts/packages.sh DIR [OS/ARCH ...]" >&2
