@@ -137,12 +137,10 @@ func forEachConcurrently[T any](items []T, f func(T)) {
 	slots := make(chan struct{}, maxConcurrentCases)
 	for _, item := range items {
 		slots <- struct{}{}
-		wg.Add(1)
-		go func() {
-			defer wg.Done()
+		wg.Go(func() {
 			defer func() { <-slots }()
 			f(item)
-		}()
+		})
 	}
 	wg.Wait()
 }

@@ -244,7 +244,7 @@ func (e *env) info(s core.Scripter, key, section string) map[string]string {
 	text, _ := e.mustSend(s, call).(string)
 
 	fields := map[string]string{}
-	for _, field := range strings.Fields(text) {
+	for field := range strings.FieldsSeq(text) {
 		name, value, _ := strings.Cut(field, ":")
 		fields[name] = value
 	}

@@ -236,7 +236,7 @@ func countGoroutines(label string) (total int) {
 	_ = pprof.Lookup("goroutine").WriteTo(&profile, 1)
 	_, stacks, _ := strings.Cut(profile.String(), "\n") // skips the heading
 
-	for _, stack := range strings.Split(stacks, "\n\n") {
+	for stack := range strings.SplitSeq(stacks, "\n\n") {
 		if strings.Contains(stack, label) {
 			count, _ := strconv.Atoi(strings.Fields(stack)[0]) // identical stacks are listed once
 			total += count

@@ -121,11 +121,7 @@ func concurrently[T any](items []T, f func(i int, item T) error) []error {
 			errs[i] = f(i, item)
 			break
 		}
-		wg.Add(1)
-		go func() {
-			defer wg.Done()
-			errs[i] = f(i, item)
-		}()
+		wg.Go(func() { errs[i] = f(i, item) })
 	}
 	wg.Wait()
 	return slices.DeleteFunc(errs, func(err error) bool { return err == nil })

@@ -24,6 +24,6 @@ func TestConformanceWithOptionalMethods(t *testing.T) {
 	conformance.Run(t, redistest.Addrs(servers), func(t *testing.T, addr string) core.Scripter {
 		client := example.NewClient(addr)
 		t.Cleanup(client.Close)
-		return example.FullScripter{Scripter: example.Scripter{Client: client}}
+		return example.FullScripter{Client: client}
 	}, nil)
 }

@@ -64,8 +64,7 @@ func (s *service) recordRun(start time.Time) {
 func (s *service) recordLockError(_ uuid.UUID, _ string, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	var nodeErr *redlatch.NodeError
-	if errors.As(err, &nodeErr) {
+	if _, ok := errors.AsType[*redlatch.NodeError](err); ok {
 		s.outages++
 	}
 }

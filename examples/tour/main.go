@@ -27,7 +27,7 @@ type tour struct {
 }
 
 func run(ctx context.Context, out io.Writer) error {
-	t := &tour{printer: printer{out: out}}
+	t := &tour{out: out}
 	for range 3 {
 		server := miniredis.NewMiniRedis()
 		server.ClockTTL(true) // let keys expire in real time

@@ -28,8 +28,7 @@ func TestTasksRunConcurrentlyAndWorkersExit(t *testing.T) {
 					for range 10 {
 						pool.Go(func() { time.Sleep(time.Second); finished.Add(1) })
 					}
-					time.Sleep(time.Second)
-					synctest.Wait()
+					synctest.Sleep(time.Second)
 					want.Equal(t, "finished tasks", finished.Load(), 10)
 				}
 				end(cancel)

@@ -26,7 +26,7 @@ type acquisition struct {
 
 // begin records that the worker is about to request l.
 func (w *worker) begin(l lock) *acquisition {
-	a := &acquisition{Record: Record{Acquisition: l.template, ID: w.lastID.Add(1)}, workload: w.Workload, lock: l}
+	a := &acquisition{Acquisition: l.template, ID: w.lastID.Add(1), workload: w.Workload, lock: l}
 	a.Client, a.Slot, a.Requested = w.client.Name, checker.NoSlot, time.Now()
 	a.publish()
 	return a

@@ -55,8 +55,7 @@ func Now() time.Duration { return time.Since(Start) }
 
 // Sleep lets d pass, and then waits for everything that is due by then.
 func Sleep(d time.Duration) {
-	time.Sleep(d)
-	synctest.Wait()
+	synctest.Sleep(d)
 }
 
 // Timeout returns a context that ends after d.

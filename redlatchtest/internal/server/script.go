@@ -79,8 +79,7 @@ func (s *Server) execute(script *lua.FunctionProto, keys, args []string) any {
 		return fromLua(s.lua.Get(-1))
 	}
 
-	var raised *lua.ApiError
-	if errors.As(err, &raised) {
+	if raised, ok := errors.AsType[*lua.ApiError](err); ok {
 		if reply, ok := fromLua(raised.Object).(Error); ok { // raised by redis.call
 			return reply
 		}
