@@ -3,6 +3,7 @@ package redlatch_test
 import (
 	"context"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/redlatch/redlatch"
@@ -66,7 +67,7 @@ func TestDoKeepsTheLockAfterItsContextEnds(t *testing.T) {
 			return nil
 		})
 		want.NoError(t, err)
-		fake.Sleep(0)
+		synctest.Sleep(0)
 		want.Equal(t, "releases", node.Millis("release"), []int{60000})
 	})
 }

@@ -3,6 +3,7 @@ package redlatch_test
 import (
 	"context"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/redlatch/redlatch"
@@ -76,7 +77,7 @@ func TestHoldLimitsApplyToTheLease(t *testing.T) {
 		lease := fake.Go(t.Context(), m.TryLock).Lease(t)
 		want.Equal(t, "the queue entry that TryLock sent", node.Last("acquire").Arg(6), "")
 
-		fake.Sleep(time.Second)
+		synctest.Sleep(time.Second)
 		want.ErrorIs(t, lease.Release(t.Context()), redlatch.ErrOverdue)
 		want.Equal(t, "remaining minimum hold time in ms", node.Last("release").Arg(4), "4000")
 	})
@@ -100,7 +101,7 @@ func TestCanceledDoLeavesNoWrappedLockHeld(t *testing.T) {
 		wrapped := redlatch.Within(redlatch.HoldAtMost(redlatch.WaitForReady(m), time.Hour), time.Minute)
 
 		err := redlatch.Do(ctx, wrapped, func(context.Context) error { return nil })
-		fake.Sleep(time.Second)
+		synctest.Sleep(time.Second)
 		grants := max(node.Count("acquire")-1, 0)
 		want.Equal(t, "releases, one for each grant", node.Count("release"), grants)
 		return err

@@ -102,7 +102,7 @@ func TestBoundContextHasItsOwnValuesAndDeadline(t *testing.T) {
 		want.Equal(t, "value", bound.Value(userKey{}), "bob")
 		want.Equal(t, "it prints its value", strings.Contains(fmt.Sprint(bound), "bob"), true)
 		want.Equal(t, "leases", len(slices.Collect(core.LeaseBackends(bound))), 1)
-		fake.Sleep(time.Hour)
+		synctest.Sleep(time.Hour)
 		want.Equal(t, "error", bound.Err(), context.DeadlineExceeded)
 	})
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/redlatch/redlatch"
@@ -21,7 +22,7 @@ func TestCanceledCandidateLeavesNoLockHeld(t *testing.T) {
 
 		errResigned := errors.New("resigned")
 		err := election.Run(ctx, lock, func(context.Context, *redlatch.Lease) error { return errResigned })
-		fake.Sleep(time.Second)
+		synctest.Sleep(time.Second)
 		want.Equal(t, "releases, one for each grant", node.Count("release"), node.Count("acquire"))
 
 		if !errors.Is(err, errResigned) {

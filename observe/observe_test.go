@@ -10,6 +10,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/redlatch/redlatch/internal/dispatch"
@@ -119,10 +120,10 @@ func TestLogThrottlesSimilarEvents(t *testing.T) {
 		}
 		want.Equal(t, "lines for unrelated events", len(buffer.take()), 10)
 
-		fake.Sleep(10 * time.Second)
+		synctest.Sleep(10 * time.Second)
 		want.Equal(t, "summary", buffer.take(), []string{fmt.Sprintf(summary, 100, 94)})
 		loseLeases(2)
-		fake.Sleep(20 * time.Second)
+		synctest.Sleep(20 * time.Second)
 		want.Equal(t, "summary", buffer.take(), []string{fmt.Sprintf(summary, 2, 1)})
 
 		loseLeases(100)
@@ -135,11 +136,11 @@ func TestThrottledRecordHasTheTimeOfItsEvent(t *testing.T) {
 		log, buffer := newLog(slog.LevelWarn)
 		for range 6 { // the last is throttled
 			log(observe.Event{Kind: observe.Lost, Time: time.Now().UTC()})
-			fake.Sleep(time.Second)
+			synctest.Sleep(time.Second)
 		}
 		want.Equal(t, "lines before the period has ended", len(buffer.take()), 5)
 
-		fake.Sleep(time.Minute)
+		synctest.Sleep(time.Minute)
 		want.Equal(t, "times of the later lines", buffer.times[5:], []string{"time=2000-01-01T00:00:05.000Z"})
 	})
 }
@@ -161,7 +162,7 @@ func TestPanicOfTheDefaultLoggerDoesNotEndTheProcess(t *testing.T) {
 		for range 6 { // the last is throttled, and written by a timer
 			events.Emit(observe.Event{Kind: observe.Lost})
 		}
-		fake.Sleep(time.Minute)
+		synctest.Sleep(time.Minute)
 		want.Equal(t, "writes, including two reports of a panic", calls.Load(), 8)
 	})
 }

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/redlatch/redlatch/core"
@@ -97,7 +98,7 @@ func TestAcquireTakesTheMutexBrieflyAndThenCommits(t *testing.T) {
 		want.Equal(t, "commit", commit.Args, []string{acquire.ID(), "60000", "65000", "alice", "data", "7"})
 		want.Equal(t, "replicas", commit.Replicas, 1)
 
-		fake.Sleep(30 * time.Second)
+		synctest.Sleep(30 * time.Second)
 		want.NoError(t, eng.Close())
 		want.Equal(t, "further calls", node.Count("extend")+node.Count("release"), 0)
 	})
@@ -119,7 +120,7 @@ func TestAcquireReleasesTheMutexIfTheCommitFails(t *testing.T) {
 			}
 			_, err := lock.TryAcquire(t.Context(), "alice", time.Second, nil)
 			want.ErrorContains(t, err, tt.message)
-			fake.Sleep(0)
+			synctest.Sleep(0)
 			want.Equal(t, "releases", nodes[0].Count("release"), 1)
 		})
 	}
@@ -139,7 +140,7 @@ func TestCanceledAcquireReturnsItsRecordOrReleasesTheLock(t *testing.T) {
 				node.On("commit", fake.After(ms, fake.OK))
 
 				record, err := acquire(lock, ctx, "alice", time.Hour, nil)
-				fake.Sleep(time.Second)
+				synctest.Sleep(time.Second)
 				if err != nil {
 					want.Equal(t, "releases, one for each grant", node.Count("release"), node.Count("acquire"))
 					return err
@@ -307,9 +308,9 @@ func TestCallsDoNotPileUpBehindOneNode(t *testing.T) {
 				callers.Go(func() { want.NoError(t, tt.call(lock)) })
 			}
 			callers.Wait()
-			fake.Sleep(tt.drain + roundTrip)
+			synctest.Sleep(tt.drain + roundTrip)
 			received := nodes[2].Count("read") + nodes[2].Count("remove")
-			fake.Sleep(time.Hour)
+			synctest.Sleep(time.Hour)
 			want.Equal(t, "calls that came later", nodes[2].Count("read")+nodes[2].Count("remove")-received, 0)
 			want.Equal(t, "some calls were dropped", nodes[2].Count("read") < nodes[0].Count("read"), true)
 		})
@@ -332,10 +333,10 @@ func TestDistantNodeGetsEveryWriteOfABurst(t *testing.T) {
 			}
 			callers.Wait()
 
-			fake.Sleep(3500 * ms) // longer than Timeout
+			synctest.Sleep(3500 * ms) // longer than Timeout
 			want.Equal(t, "some calls are still queued", nodes[2].Count(script) < calls, true)
 
-			fake.Sleep(time.Hour)
+			synctest.Sleep(time.Hour)
 			want.Equal(t, "all have arrived", nodes[2].Count(script) >= calls, true)
 		})
 	}

@@ -3,6 +3,7 @@ package redlock_test
 import (
 	"context"
 	"testing"
+	"testing/synctest"
 
 	"github.com/redlatch/redlatch/internal/testkit/fake"
 	"github.com/redlatch/redlatch/internal/testkit/want"
@@ -39,7 +40,7 @@ func TestLockIsReleasedIfItsTokenCannotBeStored(t *testing.T) {
 
 		_, err := m.TryLock(t.Context())
 		want.Equal(t, "outcome", describe(err), "[0]")
-		fake.Sleep(0)
+		synctest.Sleep(0)
 		want.Equal(t, "releases", nodes[0].Count("release")+nodes[1].Count("release"), 2)
 	})
 }
@@ -51,7 +52,7 @@ func TestSplitVoteIsRetriedUnderNewIDs(t *testing.T) {
 		want.Equal(t, "outcome", describe(err), "busy")
 		want.Equal(t, "attempts", nodes[0].Millis("acquire"), []int{0, 30, 80, 170})
 
-		fake.Sleep(0)
+		synctest.Sleep(0)
 		want.Equal(t, "releases", nodes[0].Millis("release"), []int{10, 40, 90, 180})
 		if attempts := nodes[0].Calls("acquire"); attempts[0].ID() == attempts[1].ID() {
 			t.Error("an ID was used after its release")

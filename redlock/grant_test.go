@@ -3,6 +3,7 @@ package redlock_test
 import (
 	"context"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/redlatch/redlatch/core"
@@ -20,7 +21,7 @@ func TestNodeThatRefusedIsRepaired(t *testing.T) {
 		eng := fake.NewEngine(t, &core.Options{Observer: events.Observe}, nodes...)
 		_, err := redlock.NewMutex(eng, "m").TryLock(t.Context())
 		want.NoError(t, err)
-		fake.Sleep(5 * time.Second)
+		synctest.Sleep(5 * time.Second)
 
 		repair := nodes[2].Last("acquire")
 		want.Equal(t, "tickets", tickets(nodes[2]), []string{"0", "-1", "-1", "-1"}) // -1 goes to the front
@@ -35,11 +36,11 @@ func TestNodeThatForgotTheLockIsRepairedEachTime(t *testing.T) {
 	fake.Run(t, func(t *testing.T) {
 		m, nodes := newMutex(t, "extend", votes("yyn")...)
 		lease := fake.Lock(t, m)
-		fake.Sleep(25 * time.Second)
+		synctest.Sleep(25 * time.Second)
 		want.Equal(t, "attempts", nodes[2].Millis("acquire"), []int{0, 10000, 20000})
 
 		want.NoError(t, lease.HoldAtLeast(t.Context(), time.Minute))
-		fake.Sleep(time.Minute)
+		synctest.Sleep(time.Minute)
 		want.Equal(t, "TTL of a later repair", nodes[2].Last("acquire").Arg(acquireTTL), "30000")
 	})
 }
@@ -48,7 +49,7 @@ func TestLockThatAMajorityForgotIsNotRepaired(t *testing.T) {
 	fake.Run(t, func(t *testing.T) {
 		m, nodes := newMutex(t, "extend", votes("ynn")...)
 		lease := fake.Lock(t, m)
-		fake.Sleep(25 * time.Second)
+		synctest.Sleep(25 * time.Second)
 		want.ErrorIs(t, context.Cause(lease.Context()), core.ErrLost)
 		want.Equal(t, "attempts", nodes[2].Count("acquire"), 1)
 	})
@@ -59,9 +60,9 @@ func TestOneRepairRunsUntilTheRelease(t *testing.T) {
 		m, nodes := newPollingMutex(t, grant, grant, fake.Queue(1))
 		nodes[2].On("extend", fake.Refuse)
 		lease := fake.Lock(t, m)
-		fake.Sleep(25050 * ms)
+		synctest.Sleep(25050 * ms)
 		want.NoError(t, lease.Release(t.Context()))
-		fake.Sleep(time.Minute)
+		synctest.Sleep(time.Minute)
 
 		// The attempt, the start of the repair, and one poll every 100 ms.
 		want.Equal(t, "calls", nodes[2].Count("acquire"), 2+250)
@@ -73,7 +74,7 @@ func TestRetriesOfAnExtensionEndWithItsRound(t *testing.T) {
 	fake.Run(t, func(t *testing.T) {
 		m, nodes := newMutex(t, "extend", votes("yYf")...)
 		fake.Lock(t, m)
-		fake.Sleep(15 * time.Second)
+		synctest.Sleep(15 * time.Second)
 		want.Equal(t, "tries", nodes[2].Millis("extend"), []int{10000, 10010, 10030})
 	})
 }

@@ -2,6 +2,7 @@ package redlock_test
 
 import (
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/redlatch/redlatch/internal/testkit/fake"
@@ -75,7 +76,7 @@ func TestVotesOnARelease(t *testing.T) {
 		fake.Subtest(t, tt.votes, func(t *testing.T) {
 			m, _ := newMutex(t, "release", votes(tt.votes)...)
 			lease := fake.Lock(t, m)
-			fake.Sleep(0) // for the last node's grant
+			synctest.Sleep(0) // for the last node's grant
 			want.Equal(t, "outcome", describe(lease.Release(t.Context())), tt.outcome)
 			want.Equal(t, "time taken", fake.Now(), tt.took)
 		})
@@ -86,7 +87,7 @@ func TestNodeThatHasLongBeenSilentGetsNoGrace(t *testing.T) {
 	fake.Run(t, func(t *testing.T) {
 		m, nodes := newMutex(t, "acquire", votes("yy-")...)
 		lease := fake.Lock(t, m)
-		fake.Sleep(time.Second)
+		synctest.Sleep(time.Second)
 
 		nodes[1].On("release", fake.Refuse)
 		want.NoError(t, lease.Release(t.Context()))
@@ -104,7 +105,7 @@ func TestValidityCountsFromTheOldestVote(t *testing.T) {
 		nodes[0].On("extend", fake.Loading, fake.OK)
 		nodes[1].On("extend", fake.After(100*ms, fake.OK))
 		nodes[2].On("extend", fake.Loading)
-		fake.Sleep(10 * time.Second)
+		synctest.Sleep(10 * time.Second)
 		want.Equal(t, "deadline after an extension", lease.ValidUntil().Sub(fake.Start), 10*time.Second+validity)
 	})
 }

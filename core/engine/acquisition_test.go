@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/redlatch/redlatch/core"
@@ -58,7 +59,7 @@ func TestQueueEntry(t *testing.T) {
 		node := fake.NewNode()
 		node.On("acquire", fake.After(10*ms, fake.Queue(1)))
 		fake.Go(t.Context(), newMutex(t, nil, node).Lock)
-		fake.Sleep(10 * ms)
+		synctest.Sleep(10 * ms)
 
 		// An entry is its TTL, the claim window, the time waited, the mode and the channel.
 		calls, channel := node.Calls("acquire"), node.Last("subscribe").Keys[0]
@@ -73,7 +74,7 @@ func TestClaimWindowDoublesAfterAMissedTurn(t *testing.T) {
 		requeued := fake.Reply([]any{int(engine.Queued), 1, 1, -1, 0})
 		node.On("acquire", requeued, fake.Queue(1), requeued)
 		fake.Go(t.Context(), newMutex(t, nil, node).Lock)
-		fake.Sleep(3 * time.Second)
+		synctest.Sleep(3 * time.Second)
 
 		var windows []string
 		for _, call := range node.Calls("acquire")[1:] {

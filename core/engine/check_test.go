@@ -5,6 +5,7 @@ import (
 	"strconv"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/redlatch/redlatch/core"
@@ -36,7 +37,7 @@ func TestLeasesAreCheckedInRotation(t *testing.T) {
 	fake.Run(t, func(t *testing.T) {
 		node := fake.NewNode()
 		holdLeases(t, 3*tuning.MaxChecksPerInterval, nil, node)
-		fake.Sleep(3500 * ms)
+		synctest.Sleep(3500 * ms)
 
 		checked := map[string]bool{}
 		for _, c := range node.Calls("check") {
@@ -74,11 +75,11 @@ func TestEveryShardIsCheckedInEveryInterval(t *testing.T) {
 				}
 				fake.Lock(t, redlock.NewMutex(eng, "lone"))
 
-				fake.Sleep(1500 * ms)
+				synctest.Sleep(1500 * ms)
 				node.hasMoved.Store(true)
-				fake.Sleep(others / tuning.MaxChecksPerInterval * time.Second)
+				synctest.Sleep(others / tuning.MaxChecksPerInterval * time.Second)
 				before := node.Count("check")
-				fake.Sleep(3 * time.Second)
+				synctest.Sleep(3 * time.Second)
 
 				checks := node.Calls("check")[before:]
 				want.Equal(t, "checks", len(checks), 3*tuning.MaxChecksPerInterval)
@@ -94,7 +95,7 @@ func TestAllLeasesAreCheckedOnceOneIsLost(t *testing.T) {
 		node := fake.NewNode()
 		leases := holdLeases(t, 500, nil, node)
 		node.On("check", fake.After(ms, fake.Refuse))
-		fake.Sleep(1100 * ms)
+		synctest.Sleep(1100 * ms)
 		want.Equal(t, "leases lost", countEnded(leases), len(leases))
 	})
 }
@@ -105,12 +106,12 @@ func TestSeveralLossesCauseOneCheckOfAllLeases(t *testing.T) {
 		leases := holdLeases(t, 500, nil, node)
 		node.On("check", fake.Refuse, fake.OK)
 		node.On("extend", fake.Refuse)
-		fake.Sleep(1100 * ms)
+		synctest.Sleep(1100 * ms)
 		want.Equal(t, "leases lost", countEnded(leases), 1)
 
 		checks := node.Count("check")
 		want.ErrorIs(t, leases[499].Confirm(t.Context()), core.ErrLost)
-		fake.Sleep(100 * ms)
+		synctest.Sleep(100 * ms)
 		want.Equal(t, "further checks", node.Count("check")-checks, 0)
 	})
 }
@@ -121,7 +122,7 @@ func TestBriefLeasesAreNotChecked(t *testing.T) {
 		m := newMutex(t, nil, node)
 		for range 5 {
 			lease := fake.Lock(t, m)
-			fake.Sleep(990 * ms)
+			synctest.Sleep(990 * ms)
 			want.NoError(t, lease.Release(t.Context()))
 		}
 		want.Equal(t, "checks", node.Count("check"), 0)
@@ -133,9 +134,9 @@ func TestChecksCanBeTurnedOff(t *testing.T) {
 		node := fake.NewNode()
 		leases := holdLeases(t, 2, &core.Options{DisableLossChecks: true}, node)
 		node.On("extend", fake.Refuse)
-		fake.Sleep(5 * time.Second)
+		synctest.Sleep(5 * time.Second)
 		want.ErrorIs(t, leases[0].Confirm(t.Context()), core.ErrLost)
-		fake.Sleep(time.Second)
+		synctest.Sleep(time.Second)
 		want.Equal(t, "checks", node.Count("check"), 0)
 	})
 }
@@ -146,7 +147,7 @@ func TestHungNodeGetsOneCheckAtATimeAndDelaysNoOther(t *testing.T) {
 		nodes[0].On("check", fake.Hang)
 		unbatched := struct{ core.Scripter }{nodes[0]} // a batcher would hold back further checks by itself
 		lease := fake.Lock(t, newMutex[core.Scripter](t, &core.Options{Timeout: 2500 * ms}, unbatched, nodes[1], nodes[2]))
-		fake.Sleep(5500 * ms)
+		synctest.Sleep(5500 * ms)
 
 		want.Equal(t, "checks of the hung node", nodes[0].Millis("check"), []int{1000, 4000})
 		want.Equal(t, "checks of another", nodes[1].Millis("check"), []int{1000, 2000, 3000, 4000, 5000})

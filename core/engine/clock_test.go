@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/redlatch/redlatch/core"
@@ -18,12 +19,12 @@ func TestSuspendEndsTheLeaseWithinASecond(t *testing.T) {
 		node := fake.NewNode()
 		m := newMutex(t, &core.Options{Observer: events.Observe}, node)
 		want.NoError(t, fake.Lock(t, m).Release(t.Context()))
-		fake.Sleep(2 * time.Second) // the checks stop while no lock is held, and must start again
+		synctest.Sleep(2 * time.Second) // the checks stop while no lock is held, and must start again
 
 		done := fake.Lock(t, m).Context().Done()
-		fake.Sleep(2500 * ms)
+		synctest.Sleep(2500 * ms)
 		node.StepWallClock(time.Minute)
-		fake.Sleep(500 * ms)
+		synctest.Sleep(500 * ms)
 		want.Equal(t, "ended", fake.IsClosed(done), true)
 		want.Equal(t, "events", events.Summary(observe.Lost), []string{"lost: clock"})
 	})
@@ -53,7 +54,7 @@ func TestShortSuspendBringsTheExtensionForward(t *testing.T) {
 		node.StepWallClock(25 * time.Second)
 		want.Equal(t, "deadline", validUntil(lease), defaultValidity-25*time.Second)
 
-		fake.Sleep(9 * time.Second)
+		synctest.Sleep(9 * time.Second)
 		want.Equal(t, "extensions", node.Millis("extend"), []int{1000})
 		want.NoError(t, cause(lease))
 	})
@@ -65,11 +66,11 @@ func TestLeaseIsStillExtendedAfterAStepOfTheClockIsCorrected(t *testing.T) {
 		node := fake.NewNode()
 		lease := fake.Lock(t, newMutex(t, nil, node))
 		node.StepWallClock(5 * time.Second)
-		fake.Sleep(2 * time.Second)
+		synctest.Sleep(2 * time.Second)
 		want.Equal(t, "deadline", validUntil(lease), defaultValidity-5*time.Second)
 		node.StepWallClock(-5 * time.Second)
 
-		fake.Sleep(33 * time.Second)
+		synctest.Sleep(33 * time.Second)
 		want.Equal(t, "extensions", node.Millis("extend"), []int{10000, 20000, 30000})
 		want.NoError(t, cause(lease))
 	})
@@ -90,10 +91,10 @@ func TestReplyDoesNotReviveALeaseAfterASuspend(t *testing.T) {
 		node := fake.NewNode()
 		node.On("extend", fake.After(100*ms, fake.OK))
 		lease := fake.Lock(t, newMutex(t, nil, node))
-		fake.Sleep(10050 * ms)
+		synctest.Sleep(10050 * ms)
 
 		node.StepWallClock(21 * time.Second) // past the old deadline, but not the one that the reply would set
-		fake.Sleep(100 * ms)
+		synctest.Sleep(100 * ms)
 		want.ErrorIs(t, cause(lease), core.ErrLost)
 	})
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/redlatch/redlatch/core"
@@ -72,7 +73,7 @@ func TestLastTryOfAReleaseFollowsTheRedirect(t *testing.T) {
 		node := fake.NewNode()
 		eng := fake.NewEngine(t, nil, node, fake.NewNode(), fake.NewNode())
 		lease := fake.Lock(t, redlock.NewMutex(eng, "m"))
-		fake.Sleep(0)
+		synctest.Sleep(0)
 
 		// The refusal arrives while Close is waiting for the background work.
 		node.On("release", fake.After(150*ms, fake.ReadOnly), fake.OK)
@@ -170,7 +171,7 @@ func TestCloseKeepsTheLockOfARunningFunction(t *testing.T) {
 					return nil
 				})
 			}()
-			fake.Sleep(0)
+			synctest.Sleep(0)
 
 			want.ErrorIs(t, eng.Close(), tt.closeErr)
 			want.Equal(t, "time taken", fake.Now(), tt.closeTakes)
@@ -190,7 +191,7 @@ func TestCloseTriesAFailedReleaseOnceMore(t *testing.T) {
 		want.ErrorContains(t, eng.Close(), "LOADING")
 		want.Equal(t, "time taken", fake.Now(), 2*ms)
 		want.NoError(t, eng.Close())
-		fake.Sleep(time.Minute)
+		synctest.Sleep(time.Minute)
 		want.Equal(t, "releases", node.Millis("release"), []int{0, 1})
 	})
 }

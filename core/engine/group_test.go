@@ -2,6 +2,7 @@ package engine_test
 
 import (
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/redlatch/redlatch/core"
@@ -53,7 +54,7 @@ func TestGroupMethodsReachEachMemberOnceAndConcurrently(t *testing.T) {
 func TestGroupHasAMaximumHoldTime(t *testing.T) {
 	fake.Run(t, func(t *testing.T) {
 		member := fake.Lock(t, newMutex(t, nil, fake.NewNode()))
-		fake.Sleep(time.Second)
+		synctest.Sleep(time.Second)
 		group := core.JoinLeases(t.Context(), member)
 		want.NoError(t, group.HoldAtMost(time.Minute))
 		want.Equal(t, "end of the group", awaitEnd(t, group), time.Minute)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"runtime"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/redlatch/redlatch/core"
@@ -21,7 +22,7 @@ func TestLeaseIsExtendedAtItsCadence(t *testing.T) {
 		lease := fake.Lock(t, newMutex(t, &core.Options{Observer: events.Observe}, node))
 		want.Equal(t, "deadline", validUntil(lease), defaultValidity)
 
-		fake.Sleep(35 * time.Second)
+		synctest.Sleep(35 * time.Second)
 		want.Equal(t, "extensions", node.Millis("extend"), []int{10000, 20000, 30000})
 		want.Equal(t, "arguments", node.Last("extend").Args[1:], []string{"30000", "35000", "1000"})
 		want.Equal(t, "deadline", validUntil(lease), 30*time.Second+defaultValidity)
@@ -34,7 +35,7 @@ func TestIdleLeaseHasNoGoroutine(t *testing.T) {
 		eng := fake.NewEngine(t, nil, fake.NewNode())
 		before := runtime.NumGoroutine()
 		tryLockMany(t, eng, "m", 100)
-		fake.Sleep(15 * time.Second)
+		synctest.Sleep(15 * time.Second)
 		if added := runtime.NumGoroutine() - before; added >= 50 { // the count includes some that have just ended
 			t.Errorf("100 leases have %d goroutines", added)
 		}
@@ -47,7 +48,7 @@ func TestSlowGrantIsRejected(t *testing.T) {
 			node := fake.NewNode()
 			node.On("acquire", fake.After(delay, grant))
 			err := tryLockErr(t, newMutex(t, &core.Options{Expiry: time.Second, MinValidity: 900 * ms}, node))
-			fake.Sleep(0)
+			synctest.Sleep(0)
 			want.Equal(t, "accepted", err == nil, accepted)
 			want.Equal(t, "released", node.Count("release") == 1, !accepted)
 		})
@@ -61,7 +62,7 @@ func TestFailedExtensionIsRetried(t *testing.T) {
 		node.On("extend", fake.Loading, fake.Unreachable, fake.NoAuth, fake.OK)
 		lease := fake.Lock(t, newMutex(t, &core.Options{Observer: events.Observe}, node))
 
-		fake.Sleep(15 * time.Second)
+		synctest.Sleep(15 * time.Second)
 		want.Equal(t, "tries", node.Millis("extend"), []int{10000, 10010, 10030, 10070})
 		want.Equal(t, "deadline", validUntil(lease), 10070*ms+defaultValidity)
 		want.Equal(t, "events", events.Summary(observe.ExtensionFailed), []string{"extension failed"})
@@ -73,10 +74,10 @@ func TestLeaseSurvivesAnOutageThatEndsJustInTime(t *testing.T) {
 		node := fake.NewNode()
 		node.On("extend", fake.Loading)
 		lease := fake.Lock(t, newMutex(t, nil, node))
-		fake.Sleep(defaultValidity - 20*ms)
+		synctest.Sleep(defaultValidity - 20*ms)
 
 		node.On("extend", fake.OK)
-		fake.Sleep(time.Minute)
+		synctest.Sleep(time.Minute)
 		want.NoError(t, cause(lease))
 	})
 }
@@ -86,7 +87,7 @@ func TestExtensionMayTakeLongerThanTheTimeout(t *testing.T) {
 		node := fake.NewNode()
 		node.On("extend", fake.After(15*time.Second, fake.OK))
 		lease := fake.Lock(t, newMutex(t, nil, node))
-		fake.Sleep(26 * time.Second)
+		synctest.Sleep(26 * time.Second)
 		want.Equal(t, "deadline", validUntil(lease), 10*time.Second+defaultValidity)
 	})
 }
@@ -96,12 +97,12 @@ func TestStuckExtensionDoesNotOutliveItsDeadline(t *testing.T) {
 		node := fake.NewNode()
 		node.On("extend", fake.Hang)
 		lease := fake.Lock(t, newMutex(t, nil, node))
-		fake.Sleep(defaultValidity - 100*ms)
+		synctest.Sleep(defaultValidity - 100*ms)
 
 		// Confirm saves the lease, while the automatic extension is still waiting for a reply.
 		node.On("extend", fake.OK)
 		want.NoError(t, lease.Confirm(t.Context()))
-		fake.Sleep(time.Minute)
+		synctest.Sleep(time.Minute)
 		want.NoError(t, cause(lease))
 	})
 }
@@ -125,7 +126,7 @@ func TestLeaseIsLostAtItsDeadline(t *testing.T) {
 
 			// Neither a late reply nor a call of Release changes the outcome.
 			extensions := node.Count("extend")
-			fake.Sleep(time.Minute)
+			synctest.Sleep(time.Minute)
 			want.ErrorIs(t, lease.Release(t.Context()), core.ErrLost)
 			want.Equal(t, "the token counts as used", node.Last("release").Arg(releaseTokenWasUsed), "1")
 			want.Equal(t, "deadline", validUntil(lease), defaultValidity)
@@ -161,7 +162,7 @@ func TestRevokedLockIsKeptUntilTheHolderReleasesIt(t *testing.T) {
 			lease := fake.Lock(t, newMutex(t, nil, node))
 			want.Equal(t, "end of the lease", awaitEnd(t, lease), end)
 
-			fake.Sleep(15*time.Second - end)
+			synctest.Sleep(15*time.Second - end)
 			want.ErrorIs(t, lease.Release(t.Context()), core.ErrLost, core.ErrRevoked)
 			want.Equal(t, "releases", node.Millis("release"), []int{15000})
 		})
@@ -173,10 +174,10 @@ func TestConfirm(t *testing.T) {
 		node := fake.NewNode()
 		node.On("extend", fake.OK, fake.Error("NOPERM denied"), fake.After(100*ms, fake.OK), fake.Refuse)
 		lease := fake.Lock(t, newMutex(t, nil, node))
-		fake.Sleep(time.Second)
+		synctest.Sleep(time.Second)
 
 		want.NoError(t, lease.Confirm(t.Context()))
-		fake.Sleep(time.Second)
+		synctest.Sleep(time.Second)
 		want.ErrorContains(t, lease.Confirm(t.Context()), `mutex "m": node 0: NOPERM`)
 		want.ErrorIs(t, lease.Confirm(fake.Timeout(t, ms)), context.DeadlineExceeded)
 		want.Equal(t, "deadline", validUntil(lease), time.Second+defaultValidity)
@@ -191,9 +192,9 @@ func TestConfirmDoesNotPostponeAutomaticExtensions(t *testing.T) {
 	fake.Run(t, func(t *testing.T) {
 		node := fake.NewNode()
 		lease := fake.Lock(t, newMutex(t, nil, node))
-		fake.Sleep(5 * time.Second)
+		synctest.Sleep(5 * time.Second)
 		want.NoError(t, lease.Confirm(t.Context()))
-		fake.Sleep(15 * time.Second)
+		synctest.Sleep(15 * time.Second)
 		want.Equal(t, "extensions", node.Millis("extend"), []int{5000, 10000, 20000})
 	})
 }
@@ -206,9 +207,9 @@ func TestConfirmTimesOutBehindAutomaticExtensions(t *testing.T) {
 		var lease *core.Lease
 		for range 20 { // more extensions than there are batches in flight
 			lease = fake.Lock(t, mutex)
-			fake.Sleep(ms)
+			synctest.Sleep(ms)
 		}
-		fake.Sleep(11 * time.Second)
+		synctest.Sleep(11 * time.Second)
 
 		start := time.Now()
 		want.ErrorIs(t, lease.Confirm(t.Context()), core.ErrNoReply)
@@ -221,9 +222,9 @@ func TestOvertakenExtensionDoesNotShortenTheLease(t *testing.T) {
 		node := fake.NewNode()
 		node.On("extend", fake.After(100*ms, fake.OK), fake.OK)
 		lease := fake.Lock(t, newMutex(t, nil, node))
-		fake.Sleep(10050 * ms)
+		synctest.Sleep(10050 * ms)
 		want.NoError(t, lease.Confirm(t.Context()))
-		fake.Sleep(time.Second)
+		synctest.Sleep(time.Second)
 		want.Equal(t, "deadline", validUntil(lease), 10050*ms+defaultValidity)
 	})
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"runtime"
 	"testing"
+	"testing/synctest"
 	"time"
 	"weak"
 
@@ -31,7 +32,7 @@ func TestConfirmDoesNotExtendAFixedTTL(t *testing.T) {
 	fake.Run(t, func(t *testing.T) {
 		node := fake.NewNode()
 		lease := fake.Lock(t, withTTL(newMutex(t, nil, node), time.Second))
-		fake.Sleep(500 * ms)
+		synctest.Sleep(500 * ms)
 		want.NoError(t, lease.Confirm(t.Context()))
 		want.Equal(t, "checks and extensions", []int{node.Count("check"), node.Count("extend")}, []int{1, 0})
 		want.Equal(t, "end of the lease", awaitEnd(t, lease), 988*ms)
@@ -56,7 +57,7 @@ func TestExtend(t *testing.T) {
 			node := fake.NewNode()
 			node.On("setttl", tt.reply)
 			lease := fake.Lock(t, withTTL(newMutex(t, nil, node), 10*time.Second))
-			fake.Sleep(time.Second)
+			synctest.Sleep(time.Second)
 
 			ended := make(chan time.Duration, 1)
 			context.AfterFunc(lease.Context(), func() { ended <- fake.Now() })
@@ -73,7 +74,7 @@ func TestExtendCallsRunOneAtATime(t *testing.T) {
 		lease := fake.Lock(t, withTTL(newMutex(t, nil, node), 10*time.Second))
 
 		go lease.Extend(t.Context(), time.Minute)
-		fake.Sleep(0)
+		synctest.Sleep(0)
 		want.ErrorIs(t, lease.Extend(fake.Timeout(t, ms), 10*ms), context.DeadlineExceeded)
 		want.NoError(t, lease.Extend(t.Context(), time.Second))
 		want.Equal(t, "calls", node.Millis("setttl"), []int{0, 50})
@@ -107,7 +108,7 @@ func TestReleaseKeepsTheLockForTheRestOfTheMinimumHold(t *testing.T) {
 		fake.Run(t, func(t *testing.T) {
 			node := fake.NewNode()
 			lease := fake.Lock(t, newMutex(t, nil, node))
-			fake.Sleep(heldFor)
+			synctest.Sleep(heldFor)
 			want.NoError(t, lease.HoldAtLeast(t.Context(), 5*time.Second))
 			want.NoError(t, lease.HoldAtLeast(t.Context(), time.Second)) // does not shorten it
 
@@ -122,7 +123,7 @@ func TestMinimumHoldBeyondTheDeadlineIsStoredAtOnce(t *testing.T) {
 	fake.Run(t, func(t *testing.T) {
 		node := fake.NewNode()
 		lease := fake.Lock(t, withTTL(newMutex(t, nil, node), time.Minute))
-		fake.Sleep(time.Second)
+		synctest.Sleep(time.Second)
 		want.NoError(t, lease.HoldAtLeast(t.Context(), time.Hour))
 		want.Equal(t, "TTL", node.Last("extend").Arg(extendTTL), "3599000")
 
@@ -138,7 +139,7 @@ func TestExtendRespectsAMinimumHoldThatIsInFlight(t *testing.T) {
 		node.On("extend", fake.After(50*ms, fake.OK))
 		lease := fake.Lock(t, withTTL(newMutex(t, nil, node), time.Minute))
 		go lease.HoldAtLeast(t.Context(), time.Hour)
-		fake.Sleep(10 * ms)
+		synctest.Sleep(10 * ms)
 
 		want.NoError(t, lease.Extend(t.Context(), time.Second))
 		want.Equal(t, "TTL", node.Last("setttl").Arg(extendTTL), "3599990")
@@ -150,11 +151,11 @@ func TestOverdueLockIsKeptUntilTheHolderReleasesIt(t *testing.T) {
 		node := fake.NewNode()
 		lease := fake.Lock(t, newMutex(t, nil, node))
 		want.NoError(t, lease.HoldAtMost(5*time.Second))
-		fake.Sleep(time.Second)
+		synctest.Sleep(time.Second)
 		want.NoError(t, lease.HoldAtMost(15*time.Second))
 		want.Equal(t, "end of the lease", awaitEnd(t, lease), 15*time.Second)
 
-		fake.Sleep(10 * time.Second)
+		synctest.Sleep(10 * time.Second)
 		want.ErrorIs(t, lease.Release(t.Context()), core.ErrLost, core.ErrOverdue)
 		want.Equal(t, "extensions", node.Millis("extend"), []int{10000})
 		want.Equal(t, "releases", node.Millis("release"), []int{25000})
@@ -169,7 +170,7 @@ func TestReleasedLeaseIsNotKeptInMemory(t *testing.T) {
 		want.NoError(t, lease.Run(t.Context(), func(context.Context) error { return nil }))
 		released := weak.Make(lease)
 
-		fake.Sleep(time.Hour) // the runtime drops stopped timers lazily
+		synctest.Sleep(time.Hour) // the runtime drops stopped timers lazily
 		runtime.GC()
 		want.Equal(t, "the lease has been collected", released.Value() == nil, true)
 	})
@@ -184,7 +185,7 @@ func TestLeaseEvents(t *testing.T) {
 		ctx, cancel := context.WithCancel(context.WithValue(t.Context(), userKey{}, "alice"))
 		lease := fake.Go(ctx, newMutex(t, &core.Options{Observer: events.Observe}, node).Lock).Lease(t)
 		cancel()
-		fake.Sleep(time.Second)
+		synctest.Sleep(time.Second)
 		want.NoError(t, lease.Release(t.Context()))
 
 		got := events.Of(observe.Acquired, observe.Released)

@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/redlatch/redlatch/core"
@@ -56,7 +57,7 @@ func TestAttemptThatWasNeverSentIsNotReleased(t *testing.T) {
 
 		_, err := redlock.NewMutex(eng, "m").TryLock(fake.Timeout(t, ms))
 		want.ErrorIs(t, err, context.DeadlineExceeded)
-		fake.Sleep(time.Second)
+		synctest.Sleep(time.Second)
 		want.Equal(t, "acquire calls", node.Count("acquire"), tuning.MaxBatchesInFlight)
 		want.Equal(t, "release calls", node.Count("release"), 0)
 	})
@@ -81,7 +82,7 @@ func TestAutomaticExtensionsDoNotQueueBehindAcquisitions(t *testing.T) {
 		fake.Lock(t, redlock.NewMutex(eng, "m"))
 		saturateNode(t, eng, node, fake.Hang)
 
-		fake.Sleep(2 * time.Second)
+		synctest.Sleep(2 * time.Second)
 		want.Equal(t, "extensions", node.Millis("extend"), []int{1000, 2000})
 	})
 }
@@ -91,7 +92,7 @@ func TestDuplicateFailsLaterCallsDespiteAMajority(t *testing.T) {
 		a, b := fake.NewNode(), fake.NewNode()
 		m := newMutex[core.Scripter](t, nil, a, b, b.Basic())
 		_ = tryLockErr(t, m)
-		fake.Sleep(0)
+		synctest.Sleep(0)
 		want.ErrorIs(t, tryLockErr(t, m), core.ErrInvalid)
 	})
 }
@@ -124,7 +125,7 @@ func TestGrantNeedsEnoughReplicas(t *testing.T) {
 		node.SetReplicas(1)
 		err := tryLockErr(t, m)
 		want.ErrorContains(t, err, "fewer than 2 replicas (Options.MinReplicas) acknowledged the write within 750ms")
-		fake.Sleep(0)
+		synctest.Sleep(0)
 		want.Equal(t, "released ID", node.Last("release").ID(), node.Last("acquire").ID())
 
 		node.SetReplicas(2)
@@ -158,7 +159,7 @@ func TestGrantIsUndoneIfWaitFails(t *testing.T) {
 			err := tryLockErr(t, newMutex(t, &core.Options{MinReplicas: 1}, nodeWithFailingWait{node, reply}))
 			want.ErrorContains(t, err, reply)
 			want.Equal(t, "the error has the hint", strings.Contains(err.Error(), hint), needsHint)
-			fake.Sleep(0)
+			synctest.Sleep(0)
 			want.Equal(t, "releases", node.Count("release"), 1)
 		})
 	}
@@ -173,7 +174,7 @@ func TestExtensionNeedsReplicasButReleaseDoesNot(t *testing.T) {
 		want.NoError(t, lease.Confirm(t.Context()))
 
 		node.SetReplicas(0)
-		fake.Sleep(time.Second)
+		synctest.Sleep(time.Second)
 		want.ErrorContains(t, lease.Confirm(t.Context()), "NOREPLICAS")
 		want.ErrorContains(t, fixed.Confirm(t.Context()), "NOREPLICAS")
 		want.Equal(t, "deadline", validUntil(lease), defaultValidity)
@@ -195,7 +196,7 @@ func TestOneDeadConnectionCostsNoOtherLeaseWithMinReplicas(t *testing.T) {
 			leases = append(leases, fake.Lock(t, redlock.NewMutex(eng, strconv.Itoa(i))))
 		}
 
-		fake.Sleep(5 * time.Second)
+		synctest.Sleep(5 * time.Second)
 		for _, lease := range leases[1:] {
 			want.NoError(t, cause(lease))
 		}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"strconv"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/redlatch/redlatch/core"
@@ -29,7 +30,7 @@ func TestLeaseEndsBeforeItsReleaseIsSent(t *testing.T) {
 
 		want.NoError(t, lease.Release(t.Context()))
 		want.NoError(t, lease.Release(t.Context()))
-		fake.Sleep(time.Minute)
+		synctest.Sleep(time.Minute)
 		want.Equal(t, "releases", node.Count("release"), 1)
 		want.Equal(t, "extensions", node.Count("extend"), 0)
 		want.Equal(t, "deadline", validUntil(lease), 0)
@@ -69,7 +70,7 @@ func TestLockThatExpiresDuringItsReleaseIsNoLoss(t *testing.T) {
 		node := fake.NewNode()
 		node.On("release", fake.After(100*ms, fake.Refuse))
 		lease := fake.Lock(t, withTTL(newMutex(t, nil, node), time.Second))
-		fake.Sleep(950 * ms)
+		synctest.Sleep(950 * ms)
 
 		want.NoError(t, lease.Release(t.Context()))
 		want.Equal(t, "releases", node.Millis("release"), []int{950})
@@ -95,7 +96,7 @@ func TestFailedReleaseIsRetriedInTheBackground(t *testing.T) {
 		err := fake.Lock(t, newMutex(t, &core.Options{Observer: events.Observe}, node)).Release(t.Context())
 		want.ErrorContains(t, err, "release not confirmed: node 0: LOADING")
 
-		fake.Sleep(time.Minute)
+		synctest.Sleep(time.Minute)
 		want.Equal(t, "releases", node.Millis("release"), []int{0, 10, 30, 70})
 		want.Equal(t, "events", events.Summary(observe.Released, observe.Abandoned), []string{"released"})
 	})
@@ -110,7 +111,7 @@ func TestFailedReleaseAfterTheDeadlineIsRetried(t *testing.T) {
 		node.StepWallClock(time.Minute)
 		want.ErrorIs(t, lease.Release(t.Context()), core.ErrLost)
 
-		fake.Sleep(time.Second)
+		synctest.Sleep(time.Second)
 		want.Equal(t, "releases", node.Millis("release"), []int{0, 10})
 	})
 }
@@ -126,14 +127,14 @@ func TestBacklogDropsAReleaseButNoAutomaticExtension(t *testing.T) {
 		for i := range tuning.MaxBatchesInFlight {
 			other := fake.Lock(t, redlock.NewMutex(eng, strconv.Itoa(i)))
 			time.AfterFunc(70*time.Minute, func() { want.NoError(t, other.Release(t.Context())) })
-			fake.Sleep(ms)
+			synctest.Sleep(ms)
 		}
 		lease := fake.Lock(t, redlock.NewMutex(eng, "m"))
 
-		fake.Sleep(70 * time.Minute)
+		synctest.Sleep(70 * time.Minute)
 		want.Equal(t, "events", events.Summary(observe.ExtensionFailed), nil)
 		want.ErrorContains(t, lease.Release(t.Context()), "never sent")
-		fake.Sleep(time.Second)
+		synctest.Sleep(time.Second)
 		want.Equal(t, "the release that was retried", node.Last("release").Keys[0], "m")
 	})
 }
@@ -147,7 +148,7 @@ func TestReleaseIsAbandonedWhenTheLockMustHaveExpired(t *testing.T) {
 		want.NoError(t, lease.Extend(t.Context(), time.Minute))
 		_ = lease.Release(t.Context())
 
-		fake.Sleep(time.Hour)
+		synctest.Sleep(time.Hour)
 		want.Equal(t, "last try", node.Last("release").At.Truncate(time.Second), time.Minute)
 		want.Equal(t, "events", events.Summary(observe.Abandoned), []string{"abandoned"})
 	})
@@ -161,7 +162,7 @@ func TestUnrecoverableReleaseIsAbandonedAtOnce(t *testing.T) {
 			node.On("release", replies...)
 			_ = fake.Lock(t, newMutex(t, &core.Options{Observer: events.Observe}, node)).Release(t.Context())
 
-			fake.Sleep(time.Minute)
+			synctest.Sleep(time.Minute)
 			want.Equal(t, "tries", node.Count("release"), tries)
 			want.Equal(t, "events", events.Summary(observe.Abandoned), []string{"abandoned"})
 		})
@@ -204,7 +205,7 @@ func TestReleaseOutlivesItsContext(t *testing.T) {
 
 			want.ErrorIs(t, lease.Release(fake.Timeout(t, 0)), context.DeadlineExceeded)
 			want.Equal(t, "time taken", fake.Now(), 100*ms)
-			fake.Sleep(time.Second)
+			synctest.Sleep(time.Second)
 			want.Equal(t, "releases", node.Count("release"), 1)
 			want.ErrorIs(t, events.Of(observe.Released, observe.Lost)[0].Err, tt.outcome)
 		})
@@ -236,7 +237,7 @@ func TestReleaseOfALostLeaseWaitsForASlowNodeOnlyBeforeTheDeadline(t *testing.T)
 				want.NoError(t, lease.HoldAtMost(time.Second))
 			}
 
-			fake.Sleep(tt.releasedAt)
+			synctest.Sleep(tt.releasedAt)
 			want.ErrorIs(t, lease.Release(fake.Timeout(t, tt.timeout)), core.ErrLost, tt.cause)
 			want.Equal(t, "time taken", fake.Now()-tt.releasedAt, tt.takes)
 		})
@@ -262,7 +263,7 @@ func TestFailedAttemptIsReleasedOnlyIfItMayHaveRun(t *testing.T) {
 			node := fake.NewNode()
 			node.On("acquire", tt.replies...)
 			want.ErrorContains(t, tryLockErr(t, newMutex(t, nil, node)), "redlatch:")
-			fake.Sleep(time.Minute)
+			synctest.Sleep(time.Minute)
 			want.Equal(t, "releases", node.Millis("release"), tt.releases)
 			if tt.releases != nil { // a copy of the attempt may still arrive
 				want.Equal(t, "minimum hold time and tombstone", node.Last("release").Args[3:], []string{"", "1"})
@@ -278,7 +279,7 @@ func TestReleaseDoesNotOvertakeTheRestOfAnUnfinishedAcquire(t *testing.T) {
 		_, err := newMutex(t, nil, node).TryLock(fake.Timeout(t, ms))
 		want.ErrorIs(t, err, context.DeadlineExceeded)
 
-		fake.Sleep(time.Second)
+		synctest.Sleep(time.Second)
 		want.Equal(t, "releases", node.Millis("release"), []int{50})
 	})
 }
@@ -311,7 +312,7 @@ func TestTryLockFollowsTheLaterOfTwoReleases(t *testing.T) {
 		fake.Go(fake.Timeout(t, ms), m.TryLock)
 		fake.Go(fake.Timeout(t, 2*ms), m.TryLock)
 
-		fake.Sleep(30 * ms)
+		synctest.Sleep(30 * ms)
 		want.NoError(t, tryLockErr(t, m))
 		want.Equal(t, "releases", node.Millis("release"), []int{20, 50})
 		want.Equal(t, "attempts", node.Millis("acquire"), []int{0, 0, 50})

@@ -3,6 +3,7 @@ package engine_test
 import (
 	"strconv"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/redlatch/redlatch/core"
@@ -23,12 +24,12 @@ func overflowRetryBudget(t *testing.T, eng *engine.Engine, node *fake.Node) {
 	node.On("release", proxyError)
 	for i := range tuning.MaxSpeculativeReleases + 1 {
 		lease, err := withTTL(redlock.NewMutex(eng, strconv.Itoa(i)), time.Hour).TryLock(t.Context())
-		fake.Sleep(0)
+		synctest.Sleep(0)
 		if err == nil {
 			want.NoError(t, lease.Release(t.Context()))
 		}
 	}
-	fake.Sleep(100 * ms)
+	synctest.Sleep(100 * ms)
 }
 
 func TestFailedAttemptsDoNotPileUpDuringAnOutage(t *testing.T) {
@@ -39,7 +40,7 @@ func TestFailedAttemptsDoNotPileUpDuringAnOutage(t *testing.T) {
 			eng, down := fake.NewEngine(t, &core.Options{Observer: events.Observe}, nodes...), nodes[0]
 			releasesInASecond := func() int {
 				before := down.Count("release")
-				fake.Sleep(time.Second)
+				synctest.Sleep(time.Second)
 				return down.Count("release") - before
 			}
 
@@ -80,12 +81,12 @@ func TestKnownGrantIsReleasedWhateverTheBacklog(t *testing.T) {
 			node.On("extend", tt.extend)
 			eng := fake.NewEngine(t, &core.Options{MinReplicas: 1}, nodes...)
 			lease := fake.Lock(t, redlock.NewMutex(eng, "m"))
-			fake.Sleep(15 * time.Second)
+			synctest.Sleep(15 * time.Second)
 
 			overflowRetryBudget(t, eng, node)
 			before := node.Count("release")
 			want.NoError(t, lease.Release(t.Context()))
-			fake.Sleep(100 * ms)
+			synctest.Sleep(100 * ms)
 			want.Equal(t, "tries in 100 ms", node.Count("release")-before, 4)
 		})
 	}

@@ -7,6 +7,7 @@ import (
 	"os"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/redlatch/redlatch/core"
@@ -86,11 +87,11 @@ func TestRetransmissionsInFlightAreBounded(t *testing.T) {
 		c.Deadline, c.IsUrgent = time.Now().Add(time.Minute), isUrgent.Load
 		p := start(node, c)
 		resends := func() int { return server.Count("work") - 2 }
-		fake.Sleep(5 * time.Second)
+		synctest.Sleep(5 * time.Second)
 		want.Equal(t, "resends", resends(), tuning.MaxResendsInFlight)
 
 		isUrgent.Store(true)
-		fake.Sleep(14 * time.Second)
+		synctest.Sleep(14 * time.Second)
 		want.Equal(t, "resends of an urgent call", resends(), tuning.MaxUrgentResendsInFlight)
 
 		server.On("work", fake.OK)

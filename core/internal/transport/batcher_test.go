@@ -4,6 +4,7 @@ import (
 	"context"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/redlatch/redlatch/core"
@@ -82,7 +83,7 @@ func TestCanceledCallIsNeverSent(t *testing.T) {
 		c := newCall(t, "key")
 		c.Ctx = fake.Timeout(t, ms)
 		want.Equal(t, "result", start(node, c).wait(), transport.Result{Err: transport.ErrNotSent})
-		fake.Sleep(0)
+		synctest.Sleep(0)
 		want.Equal(t, "calls", server.Count("work"), tuning.MaxBatchesInFlight)
 
 		// The batch that turned out to be empty has given its slot back.
@@ -102,7 +103,7 @@ func TestCallIsDroppedAfterMaxNodeLag(t *testing.T) {
 		afterDeadline := start(node, c)
 		c.Deadline = time.Now().Add(time.Hour)
 		beforeDeadline := start(node, c)
-		fake.Sleep(ms)
+		synctest.Sleep(ms)
 		justInTime := send(t, node, "just in time")
 
 		result := tooOld.wait()
@@ -143,11 +144,11 @@ func TestTimeToReplyStartsAgainAfterABacklog(t *testing.T) {
 			occupyAllSlots(t, node, server, fake.After(queuedFor, fake.OK))
 			server.On("work", fake.OK)
 			oldest := send(t, node, "oldest")
-			fake.Sleep(50 * ms)
+			synctest.Sleep(50 * ms)
 			send(t, node, "in the same batch")
 			want.NoError(t, oldest.wait().Err)
 
-			fake.Sleep(time.Second)
+			synctest.Sleep(time.Second)
 			want.Equal(t, "time for a call of the backlog", group.TimeToReplySince(fake.Start), wantTime)
 			want.Equal(t, "time for a new call", group.TimeToReplySince(time.Now()), 0)
 		})

@@ -2,6 +2,7 @@ package transport_test
 
 import (
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/redlatch/redlatch/core"
@@ -24,7 +25,7 @@ func TestOutageIsReportedOnce(t *testing.T) {
 		server.On("work", fake.Loading, fake.Unreachable, fake.OK)
 		for range 4 {
 			_ = callErr(t, node)
-			fake.Sleep(time.Second)
+			synctest.Sleep(time.Second)
 		}
 
 		want.Equal(t, "events", events.Summary(observe.NodeDown, observe.NodeUp), []string{"node down", "node up"})
@@ -94,9 +95,9 @@ func TestHungCallWithALateDeadlineIsReportedAfterTheTimeout(t *testing.T) {
 		c.Deadline = time.Now().Add(time.Minute)
 		p := start(newNode(t, &core.Options{Observer: events.Observe}, server), c)
 
-		fake.Sleep(2900 * ms)
+		synctest.Sleep(2900 * ms)
 		want.Equal(t, "events", events.Summary(observe.NodeDown), nil)
-		fake.Sleep(100 * ms)
+		synctest.Sleep(100 * ms)
 		want.Equal(t, "events", events.Summary(observe.NodeDown), []string{"node down"})
 		want.Equal(t, "the call has ended", p.isDone(), false)
 	})

@@ -3,6 +3,7 @@ package transport_test
 import (
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/redlatch/redlatch/core"
@@ -39,7 +40,7 @@ func TestMarksAreWrittenOnlyUntilAllNodesHaveOne(t *testing.T) {
 		callEvery10Seconds := func(times int) {
 			for range times {
 				callAll(t, group)
-				fake.Sleep(10 * time.Second)
+				synctest.Sleep(10 * time.Second)
 			}
 		}
 

@@ -2,6 +2,7 @@ package transport_test
 
 import (
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/redlatch/redlatch/core"
@@ -63,7 +64,7 @@ func TestPauseDoesNotCountTowardMaxNodeLag(t *testing.T) {
 		time.AfterFunc(ms, func() { server.StepWallClock(time.Hour) })
 		want.NoError(t, callErr(t, node))
 
-		fake.Sleep(time.Minute)
+		synctest.Sleep(time.Minute)
 		occupyAllSlots(t, node, server, fake.After(tuning.MaxNodeLag, fake.OK))
 		want.ErrorContains(t, callErr(t, node), "never sent") // it was queued after the pause
 	})
@@ -79,7 +80,7 @@ func TestCallTimesOutInAProcessThatKeepsPausing(t *testing.T) {
 
 		node := newNode(t, nil, server)
 		p := send(t, node, "key")
-		fake.Sleep(5500 * ms)
+		synctest.Sleep(5500 * ms)
 		want.NoError(t, node.LatestFailure())
 		want.Equal(t, "time of the last retransmission", server.Last("work").At, 5*time.Second)
 
@@ -121,7 +122,7 @@ func TestLateReplyToACompletedBatchIsNoPause(t *testing.T) {
 		result := call(t, group.Nodes()[0])
 		want.Equal(t, "StrayCopy", result.StrayCopy, true)
 
-		fake.Sleep(time.Minute)
+		synctest.Sleep(time.Minute)
 		want.Equal(t, "pause", group.PausedSince(result.SentAt), 0)
 	})
 }

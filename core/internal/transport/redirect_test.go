@@ -4,6 +4,7 @@ import (
 	"context"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/redlatch/redlatch/core"
@@ -82,13 +83,13 @@ func TestEachNodeGetsOneProbeASecond(t *testing.T) {
 			for _, node := range group.Nodes() {
 				send(t, node, "key")
 			}
-			fake.Sleep(100 * ms)
+			synctest.Sleep(100 * ms)
 		}
 
 		for _, server := range servers {
 			want.Equal(t, "probes", server.Millis("redirect"), []int{0, 1000, 2000})
 		}
-		fake.Sleep(500 * ms)
+		synctest.Sleep(500 * ms)
 		want.ErrorIs(t, servers[1].Calls("redirect")[0].Context.Err(), context.DeadlineExceeded)
 	})
 }
@@ -107,7 +108,7 @@ func TestRefusedCallsWaitBrieflyForTheProbe(t *testing.T) {
 			node, c := newNode(t, nil, newReplica(tt.onProbe)), newCall(t, "key")
 			c.Deadline = time.Now().Add(tt.timeout)
 			first := start(node, c)
-			fake.Sleep(20 * ms)
+			synctest.Sleep(20 * ms)
 			second := start(node, c)
 
 			want.Equal(t, "a call is done early", first.isDone() || second.isDone(), false)

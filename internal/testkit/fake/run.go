@@ -53,11 +53,6 @@ var Start = time.Date(2000, 1, 1, 0, 0, 0, 0, time.UTC)
 // Now returns the time since the test started.
 func Now() time.Duration { return time.Since(Start) }
 
-// Sleep lets d pass, and then waits for everything that is due by then.
-func Sleep(d time.Duration) {
-	synctest.Sleep(d)
-}
-
 // Timeout returns a context that ends after d.
 func Timeout(t *testing.T, d time.Duration) context.Context {
 	ctx, cancel := context.WithTimeout(t.Context(), d)
@@ -151,7 +146,7 @@ func (r *Events) Observe(e observe.Event) {
 
 // Of returns the events of the given kinds.
 func (r *Events) Of(kinds ...observe.Kind) []observe.Event {
-	Sleep(time.Millisecond)
+	synctest.Sleep(time.Millisecond)
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return slices.DeleteFunc(slices.Clone(r.all), func(e observe.Event) bool { return !slices.Contains(kinds, e.Kind) })
