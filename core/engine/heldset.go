@@ -78,7 +78,7 @@ func (s *heldSet) tick() {
 	s.mayCheckAll.Store(true)
 	s.rotate((*rotation).needingShard)
 	for _, h := range s.rotate((*rotation).due) {
-		h.check(h.resource.periodicCheckScript())
+		h.check()
 	}
 }
 
@@ -121,7 +121,7 @@ func (s *heldSet) checkAfterLoss() {
 	}
 	go func() {
 		for _, h := range s.all() {
-			h.check(h.resource.spec.Kind.check)
+			h.check()
 		}
 	}()
 }

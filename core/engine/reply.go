@@ -32,6 +32,9 @@ type Reply struct {
 	Err    *core.NodeError // set if Status is Failed
 	SentAt Instant         // when the request was sent; the node ran it no earlier
 
+	// GraceLeft is set if Acquire has failed because of the node's grace period, and says how long that still lasts.
+	GraceLeft time.Duration
+
 	isHolder bool // the script replied OK, whether or not enough replicas have acknowledged it
 
 	// Set if Acquire returned OK.

@@ -68,7 +68,7 @@ var waitingMutants = []mutant{
 	{
 		rule: "A waiter retries when the holder's TTL is due to run out.",
 		file: "redlock/wait.go",
-		from: "w.minority.limit(nextExpiry(w.votes))",
+		from: "w.minority.limit(nextChance(w.votes))",
 		to:   "w.minority.limit(0)",
 		test: "tests/virtual/TestWaiterGetsACrashedHoldersLockWhenItExpires",
 	},
@@ -96,8 +96,8 @@ var waitingMutants = []mutant{
 	{
 		rule: "A waiter relinquishes a minority of the nodes.",
 		file: "redlock/wait.go",
-		from: "w.minority.expired(len(held) > 0,",
-		to:   "w.minority.expired(false,",
+		from: "w.minority.expired(holdsMinority,",
+		to:   "w.minority.expired(holdsMinority && false,",
 		test: "tests/virtual/TestWaiterDoesNotKeepAMinority",
 	},
 	{

@@ -53,6 +53,20 @@ func (n *Node) Crash(keep Keep) {
 	n.server.KeysLoaded = len(n.server.Keys())
 }
 
+// FailOver replaces the node at once with its replica, which has been up for long, and has the data that keep says.
+func (n *Node) FailOver(keep Keep) {
+	n.mu.Lock()
+	predecessorID := n.server.Identity.ReplicationID
+	n.mu.Unlock()
+	n.Crash(keep)
+
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.down = false
+	n.server.Started = n.Clock.Now().Add(-24 * time.Hour)
+	n.server.Identity.PredecessorID = predecessorID
+}
+
 // Save takes the snapshot that Crash(KeepSaved) goes back to.
 func (n *Node) Save() {
 	n.mu.Lock()

@@ -30,6 +30,7 @@ type Node struct {
 	server        *simserver.Server
 	sources       map[string]string // by digest; the script cache if Config.Lua runs the scripts
 	down          bool
+	isInCluster   bool
 	incarnation   connection // changes with each crash, which breaks all connections
 	loadingUntil  time.Time
 	rejecting     map[Fault]bool // the value is true once a call has been rejected
@@ -55,6 +56,16 @@ func newNode(cluster *Cluster, index int) *Node {
 func (n *Node) startEmptyLocked() {
 	n.server, n.sources = simserver.New(n.Clock.Now), map[string]string{}
 	n.server.Publish, n.server.Refuse = n.publishLocked, n.interceptLocked
+
+	id := fmt.Sprintf("a%04x%08x", n.Index, n.incarnation)
+	n.server.Identity = simserver.Identity{RunID: id, ReplicationID: id, IsInCluster: n.isInCluster}
+}
+
+// JoinCluster makes the node report that it is a shard of a Redis Cluster.
+func (n *Node) JoinCluster() {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.isInCluster, n.server.Identity.IsInCluster = true, true
 }
 
 func (n *Node) String() string { return fmt.Sprintf("node-%d", n.Index) }

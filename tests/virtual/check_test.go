@@ -56,7 +56,8 @@ func TestChecksEndNoLeaseUnlessAMajorityIsRuledOut(t *testing.T) {
 
 		w.wantLive(lease)
 		wantEqual(w, "the deadline", lease.ValidUntil(), deadline)
-		wantEqual(w, "checks of the node that lacks the lock", p.conns[0].calls("check"), 10)
+		const afterRestart = 2 // one of all locks, and one that is to restore the TTL
+		wantEqual(w, "checks of the node that lacks the lock", p.conns[0].calls("check"), 10+afterRestart)
 	}, 3)
 }
 

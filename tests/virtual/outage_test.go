@@ -224,7 +224,7 @@ func TestHungShardOfABusyLockIsNotContention(t *testing.T) {
 	run(t, 2, func(w *world) {
 		var cluster redisCluster
 		p := w.newProcessOn(func(conns []*conn) []core.Scripter {
-			cluster.shards = conns
+			cluster.join(conns)
 			return []core.Scripter{&cluster}
 		}, redlatch.Options{})
 		busy := p.Mutex(cluster.namesOn(0, 1)[0])
@@ -252,7 +252,7 @@ func runSharded(t *testing.T, name string, test func(w *world, p shardedProcess)
 		runNamed(t, name+"/"+adapterName, 2, func(w *world) {
 			cluster := &redisCluster{}
 			p := w.newProcessOn(func(conns []*conn) []core.Scripter {
-				cluster.shards = conns
+				cluster.join(conns)
 				return []core.Scripter{adapt(cluster)}
 			}, redlatch.Options{})
 

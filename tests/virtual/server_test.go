@@ -179,7 +179,7 @@ func TestGuardAppliesToAWaiterWhoseTurnHasCome(t *testing.T) {
 		w.release(lease)
 		time.Sleep(guard - 2*fewRoundTrips)
 		w.wantWaiting(next)
-		w.release(next.granted(time.Second + maxPoll))
+		w.release(next.granted(time.Second + maxPoll + tuning.GracePeriod))
 	}, 1)
 }
 

@@ -249,3 +249,13 @@ func TestTimeoutDoesNotHideARefusedConnection(t *testing.T) {
 		want.Equal(t, "copies", server.Millis("work"), []int{0, 1000})
 	})
 }
+
+// go-redis closes its connections when Sentinel names a new primary.
+func TestConnectionThatTheClientHasClosedIsReplacedAtOnce(t *testing.T) {
+	fake.Run(t, func(t *testing.T) {
+		server := fake.NewNode()
+		server.On("work", fake.Reply(net.ErrClosed), fake.OK)
+		want.NoError(t, callErr(t, newNode(t, nil, server)))
+		want.Equal(t, "the time taken", fake.Now(), 0)
+	})
+}

@@ -7,6 +7,8 @@ import "github.com/redlatch/redlatch/redlatchtest/internal/server"
 type (
 	// A Server is one in-memory Redis server.
 	Server = server.Server
+	// An Identity says who a server is.
+	Identity = server.Identity
 	// An Error is an error reply.
 	Error = server.Error
 )

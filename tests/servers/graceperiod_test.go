@@ -9,6 +9,7 @@ import (
 
 	"github.com/redlatch/redlatch"
 	"github.com/redlatch/redlatch/conformance/redistest"
+	"github.com/redlatch/redlatch/core"
 )
 
 func TestHoldersStopBeforeAPromotedReplicaGrantsTheirLocks(t *testing.T) {
@@ -28,6 +29,51 @@ func TestHoldersStopBeforeAPromotedReplicaGrantsTheirLocks(t *testing.T) {
 			raceRivalsAgainstHolders(t, c, cluster.endpoint(), func() { redistest.Do(t, cluster.primaries[0].Kill) })
 		})
 	}
+}
+
+// In both cases, the old primary goes on granting locks for some seconds, until the Sentinels make it a replica.
+func TestHoldersStopBeforeTheSuccessorOfALivePrimaryGrantsTheirLocks(t *testing.T) {
+	t.Parallel()
+	t.Run("SENTINEL FAILOVER", func(t *testing.T) {
+		forEachClient(t, func(t *testing.T, c client) {
+			g := startSentinelGroup(t, 1)
+			breakReplication(t, g.replicas[0])
+			if c.name == redigoClient.name {
+				c = redigoWithSpareConnections(g.primary)
+			}
+			raceRivalsAgainstHolders(t, c, g.endpoint(), func() { g.requestFailover(t) })
+		})
+	})
+	t.Run("frozen primary wakes", func(t *testing.T) {
+		forEachClient(t, func(t *testing.T, c client) {
+			g := startSentinelGroup(t, 1)
+			breakReplication(t, g.replicas[0])
+			raceRivalsAgainstHolders(t, c, g.endpoint(), func() {
+				frozen := g.primary
+				redistest.Do(t, frozen.Pause)
+				time.Sleep(5 * time.Second) // the advised down-after-milliseconds
+				g.awaitAutomaticFailover(t)
+				redistest.Do(t, frozen.Resume)
+			})
+		})
+	})
+}
+
+// redigoWithSpareConnections returns a client whose pool need not dial. redigo never hears of a failover, so a rival
+// that dials can reach the new primary long before the holder does; see docs/running.md#what-it-does-not-protect.
+func redigoWithSpareConnections(primary *server) client {
+	return client{redigoClient.name, func(t testing.TB, e endpoint) core.Scripter {
+		e.MaxIdle = 16
+		node := redigoClient.dial(t, e)
+		primary.do(t, "CLIENT", "PAUSE", 500) // so that each call needs a connection of its own
+
+		var calls sync.WaitGroup
+		for range e.MaxIdle {
+			calls.Go(func() { _, _ = node.Eval(t.Context(), "return 0", []string{"key"}, nil) })
+		}
+		calls.Wait()
+		return node
+	}}
 }
 
 // raceRivalsAgainstHolders takes a lock of each kind on the first shard, and lets another process wait for each. The

@@ -1,0 +1,274 @@
+package transport_test
+
+import (
+	"fmt"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/redlatch/redlatch/core"
+	"github.com/redlatch/redlatch/core/internal/transport"
+	"github.com/redlatch/redlatch/internal/testkit/fake"
+	"github.com/redlatch/redlatch/internal/testkit/want"
+	"github.com/redlatch/redlatch/internal/tuning"
+)
+
+var identifyingScript = workScript.Identifying()
+
+func identifyingCall(t *testing.T, key string) transport.Call {
+	c := newCall(t, key)
+	c.Script, c.Args = identifyingScript, []string{"id"}
+	return c
+}
+
+// graceLeft sends a call, and returns how long the grace period of the server that answers it still lasts.
+func graceLeft(t *testing.T, node *transport.Node) time.Duration {
+	t.Helper()
+	r := start(node, identifyingCall(t, "key")).wait()
+	want.NoError(t, r.Err)
+	want.Equal[any](t, "the reply", r.Value, int64(1))
+	if r.Grace == nil {
+		return 0
+	}
+	return r.Grace.Remaining
+}
+
+// oldServer returns a server that is older than any client. Its IDs are the given ones, and "" is no predecessor.
+func oldServer(id, runID, predecessorID string) fake.Server {
+	return fake.Server{ID: id, RunID: runID, PredecessorID: predecessorID, Started: fake.Start.Add(-time.Hour)}
+}
+
+func inCluster(s fake.Server) fake.Server {
+	s.IsInCluster = true
+	return s
+}
+
+func TestWhichServerGetsAGracePeriod(t *testing.T) {
+	const none, short, long = 0, tuning.GracePeriod, tuning.GracePeriodAfterGap
+	first, replica := oldServer("a", "A", ""), oldServer("b", "B", "a")
+	restarted := fake.Server{ID: "b", RunID: "B", Started: fake.Start.Add(time.Second), HasAOF: true}
+
+	for name, tt := range map[string]struct {
+		next                  fake.Server
+		gap                   time.Duration // since the first server has answered
+		standalone, onCluster time.Duration
+	}{
+		"the same":                       {first, 0, none, none},
+		"its replica":                    {replica, short - ms, short, short},
+		"its replica, after a gap":       {replica, short, long, long},
+		"its replica, much later":        {replica, tuning.MaxRecoveryTime, none, none},
+		"it has restarted":               {restarted, 10 * time.Second, short, short},
+		"an unrelated server":            {oldServer("b", "B", ""), 0, short, none},
+		"the replica of another":         {oldServer("b", "B", "c"), 0, short, none},
+		"it has got its first replica":   {oldServer("b", "A", ""), 0, none, none},
+		"it has aborted a failover":      {oldServer("b", "A", "a"), 0, none, none},
+		"it has failed over and back":    {oldServer("b", "A", "c"), 0, short, short},
+		"a server that cannot describe":  {fake.Server{}, 0, none, none},
+		"a replica that is not promoted": {fake.Server{ID: "b", RunID: "B", IsReplica: true}, 0, none, none},
+	} {
+		for _, isCluster := range []bool{false, true} {
+			fake.Subtest(t, fmt.Sprintf("%s/cluster=%t", name, isCluster), func(t *testing.T) {
+				before, after, period := first, tt.next, tt.standalone
+				if isCluster {
+					before, after, period = inCluster(before), inCluster(after), tt.onCluster
+				}
+				server := fake.NewNode()
+				server.SetServer(before)
+				node := newNode(t, nil, server)
+				want.Equal(t, "at first", graceLeft(t, node), 0)
+
+				time.Sleep(tt.gap)
+				server.SetServer(after)
+				want.Equal(t, "the period", graceLeft(t, node), period)
+				time.Sleep(period)
+				want.Equal(t, "afterwards", graceLeft(t, node), 0)
+			})
+		}
+	}
+}
+
+// Without Route, the client knows only ranges of slots, and the failover is first seen in one that it has not used.
+func TestPredecessorIsFoundWhateverKeysItHasServed(t *testing.T) {
+	for name, adapt := range map[string]func(fake.Server) fake.Server{
+		"standalone": func(s fake.Server) fake.Server { return s },
+		"cluster":    inCluster,
+	} {
+		fake.Subtest(t, name, func(t *testing.T) {
+			server := fake.NewNode()
+			server.SetServer(adapt(oldServer("a", "A", "")))
+			node := newNode(t, nil, server.Basic())
+			want.NoError(t, start(node, identifyingCall(t, "other")).wait().Err)
+			want.Equal(t, "the keys share a range", node.Shard("other") == node.Shard("key"), false)
+
+			server.SetServer(adapt(oldServer("b", "B", "a")))
+			want.Equal(t, "the period", graceLeft(t, node), tuning.GracePeriod)
+		})
+	}
+}
+
+func TestNewClientWaitsForAPromotedServerOnlyAfterAFailure(t *testing.T) {
+	for name, tt := range map[string]struct {
+		firstCall fake.Handler
+		idle      time.Duration
+		period    time.Duration
+	}{
+		"the primary has been down":   {fake.Unreachable, 0, tuning.GracePeriodAfterGap},
+		"the primary has hung":        {fake.Hang, 0, tuning.GracePeriodAfterGap},
+		"the cluster has been down":   {fake.Error("CLUSTERDOWN The cluster is down"), 0, tuning.GracePeriodAfterGap},
+		"the outage was a while back": {fake.Unreachable, tuning.MaxRecoveryTime, 0},
+		"there was no outage":         {fake.OK, 0, 0},
+	} {
+		fake.Subtest(t, name, func(t *testing.T) {
+			server := fake.NewNode()
+			server.SetServer(oldServer("b", "B", "a"))
+			server.On("work", tt.firstCall)
+			node := newNode(t, nil, server)
+			call(t, node)
+
+			time.Sleep(tt.idle)
+			server.On("work", fake.OK)
+			want.Equal(t, "the period", graceLeft(t, node), tt.period)
+
+			time.Sleep(time.Hour)
+			server.On("work", fake.Unreachable, fake.OK)
+			want.Equal(t, "the call has failed", callErr(t, node) != nil, true)
+			want.Equal(t, "after another outage", graceLeft(t, node), 0)
+		})
+	}
+}
+
+func TestGracePeriodIsLongerIfAPrimaryHasHungAndWoken(t *testing.T) {
+	fake.Run(t, func(t *testing.T) {
+		server := fake.NewNode()
+		node := newNode(t, nil, server)
+		server.On("work", fake.Hang)
+		want.ErrorIs(t, callErr(t, node), core.ErrNoReply)
+		server.On("work", fake.OK)
+		want.Equal(t, "the old primary's period", graceLeft(t, node), 0)
+
+		server.SetServer(oldServer("b", "B", "first"))
+		want.Equal(t, "the new one's", graceLeft(t, node), tuning.GracePeriodAfterGap)
+	})
+}
+
+func TestGrantsOfAReplacedPrimaryDoNotCount(t *testing.T) {
+	fake.Run(t, func(t *testing.T) {
+		server := fake.NewNode()
+		node := newNode(t, nil, server)
+		old, promoted := oldServer("a", "A", ""), oldServer("b", "B", "a")
+		periodOf := func(s fake.Server) time.Duration {
+			server.SetServer(s)
+			return graceLeft(t, node)
+		}
+
+		periodOf(old)
+		periodOf(promoted)
+		time.Sleep(tuning.GracePeriod)
+		want.Equal(t, "on an old connection", periodOf(old), tuning.MaxDemotionTime-tuning.GracePeriod)
+		want.Equal(t, "on a new one", periodOf(promoted), 0)
+
+		time.Sleep(tuning.MaxDemotionTime - tuning.GracePeriod)
+		want.Equal(t, "after a rollback", periodOf(old), 0)
+	})
+}
+
+// A replica that is reset to become a new shard still names its former primary.
+func TestNewShardDoesNotStopALiveOne(t *testing.T) {
+	fake.Run(t, func(t *testing.T) {
+		server := fake.NewNode()
+		node := newNode(t, nil, server)
+		for _, s := range []fake.Server{oldServer("a", "A", ""), oldServer("b", "B", "a")} {
+			server.SetServer(inCluster(s))
+			graceLeft(t, node)
+		}
+
+		server.SetServer(inCluster(oldServer("a", "A", "")))
+		want.Equal(t, "the live shard's period", graceLeft(t, node), 0)
+	})
+}
+
+func TestNewIDDoesNotEndAGracePeriod(t *testing.T) {
+	fake.Run(t, func(t *testing.T) {
+		server := fake.NewNode()
+		node := newNode(t, nil, server)
+		graceLeft(t, node)
+		server.SetServer(oldServer("b", "B", ""))
+		graceLeft(t, node)
+
+		time.Sleep(time.Second)
+		server.SetServer(oldServer("c", "B", "")) // its replica has reconnected
+		want.Equal(t, "the period", graceLeft(t, node), tuning.GracePeriod-time.Second)
+	})
+}
+
+func countIdentifying(server *fake.Node) int {
+	return len(slices.DeleteFunc(server.Calls("work"), func(c fake.Call) bool { return !c.Identifies }))
+}
+
+func TestServerThatCannotDescribeItselfIsRarelyAsked(t *testing.T) {
+	fake.Run(t, func(t *testing.T) {
+		server := fake.NewNode()
+		server.SetServer(fake.Server{})
+		node := newNode(t, nil, server)
+		for range 2 * tuning.MaxRecoveryTime / time.Second {
+			graceLeft(t, node)
+			time.Sleep(time.Second)
+		}
+		want.Equal(t, "calls that have asked", countIdentifying(server), 2)
+	})
+}
+
+// sendTogether sends identifying calls with the given keys as one batch.
+func sendTogether(t *testing.T, node *transport.Node, server *fake.Node, keys ...string) (results []transport.Result) {
+	server.On("slow", fake.After(ms, fake.OK))
+	for range tuning.MaxBatchesInFlight {
+		c := newCall(t, "slow")
+		c.Script = transport.NewScript("-- slow.lua: keeps a batch in flight.")
+		start(node, c)
+	}
+
+	var calls []*pending
+	for _, key := range keys {
+		calls = append(calls, start(node, identifyingCall(t, key)))
+	}
+	for _, c := range calls {
+		results = append(results, c.wait())
+	}
+	return results
+}
+
+func TestOneCallIdentifiesTheServerForItsBatch(t *testing.T) {
+	fake.Run(t, func(t *testing.T) {
+		server := fake.NewNode()
+		node := newNode(t, nil, server)
+		graceLeft(t, node)
+
+		server.SetServer(oldServer("b", "B", "first"))
+		for _, r := range sendTogether(t, node, server, "a", "b", "c") {
+			want.Equal(t, "in a grace period", r.Grace != nil, true)
+		}
+		want.Equal(t, "the size of the batch", server.Last("work").BatchSize, 3) // so all had their script cached
+		want.Equal(t, "calls that have asked", countIdentifying(server), 2)
+	})
+}
+
+func TestServerIsIdentifiedEvenIfThatCallFails(t *testing.T) {
+	for name, replies := range map[string][]fake.Handler{
+		"once":  {fake.WrongType, fake.OK},
+		"twice": {fake.WrongType, fake.OK, fake.OK, fake.Error("TRYAGAIN later"), fake.OK},
+	} {
+		fake.Subtest(t, name, func(t *testing.T) {
+			server := fake.NewNode()
+			node := newNode(t, nil, server)
+			graceLeft(t, node)
+
+			server.SetServer(oldServer("b", "B", "first"))
+			server.On("work", replies...)
+			results := sendTogether(t, node, server, "wrong type", "b", "c")
+			want.Equal(t, "the first call has failed", results[0].Err != nil, true)
+			want.Equal(t, "the second may have run", results[1].MayHaveRun, true)
+			want.NoError(t, results[2].Err)
+			want.Equal(t, "the last is in a grace period", results[2].Grace != nil, true)
+		})
+	}
+}
