@@ -105,6 +105,22 @@ func TestOneCallRidsThePoolOfClosedConnections(t *testing.T) {
 	}
 }
 
+func TestConnectionThatEndsAStallIsDiscarded(t *testing.T) {
+	socket := cannedSocket{err: os.ErrDeadlineExceeded}
+	pool := &redis.Pool{MaxIdle: 1, Dial: func() (redis.Conn, error) { return redis.NewConn(socket, 0, 0), nil }}
+	s := redigo.New(pool)
+	if _, err := s.Eval(ctx, "return 1", []string{"k"}, nil); !os.IsTimeout(err) {
+		t.Fatalf("Eval() = %v, want a timeout", err)
+	}
+
+	socket.err = nil
+	for _, wantIdle := range []int{0, 1} {
+		if _, err := s.Eval(ctx, "return 1", []string{"k"}, nil); err != nil || pool.IdleCount() != wantIdle {
+			t.Errorf("Eval() = %v, and left %d idle connections; want %d", err, pool.IdleCount(), wantIdle)
+		}
+	}
+}
+
 // A tunnel is a socket that ignores deadlines.
 type tunnel struct{ net.Conn }
 
