@@ -5,7 +5,7 @@ import "time"
 // A State is a snapshot of a lock's holders and waiters. Its JSON form omits unknown times.
 type State struct {
 	Name string `json:"name"`
-	Type string `json:"type"` // "mutex", "rw" or "semaphore"
+	Type string `json:"type"` // "mutex", "rw" or "semaphore"; an owned lock is a mutex
 
 	// Held reports whether any holder has a quorum, even one that is Revoked or Released. A semaphore that is
 	// held may still have free permits.
@@ -23,6 +23,7 @@ type State struct {
 type Holder struct {
 	ID      string `json:"id"`                // as stored on the nodes; pass it to [Revoke]
 	Label   string `json:"label,omitempty"`   // the holder's Options.Label
+	Owner   string `json:"owner,omitempty"`   // set if it is an owned lock; then Label is that of the acquiring process
 	Foreign bool   `json:"foreign,omitempty"` // it belongs to another library, so little is known about it
 	Shared  bool   `json:"shared,omitempty"`  // it is a reader
 

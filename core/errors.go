@@ -22,7 +22,7 @@ var (
 	ErrLost = errors.New("lease lost")
 
 	// ErrRevoked accompanies ErrLost when an operator has revoked the lease. Other clients are kept
-	// out until the holder calls Release or [Lease.ValidUntil] passes.
+	// out until the holder calls Release or [Lease.ValidUntil] passes. Package owned reports it without ErrLost.
 	ErrRevoked = errors.New("revoked by an operator")
 
 	// ErrOverdue accompanies ErrLost when a lease reaches the limit set by [Lease.HoldAtMost]. Other

@@ -25,9 +25,12 @@ type Event struct {
 	Node int    // the node's index in the order passed to the constructor, or -1
 	Addr string // the node's address, if known
 
+	Operation Operation // what an [OwnedCall] did
+	Owner     string    // for whom
+
 	Err    error
 	Reason Reason
-	Count  int // how many events were [Dropped]
+	Count  int // how many events were [Dropped], or how many locks an [OwnedCall] was for
 
 	Took     time.Duration // how long the call took, the lease was held or the node was down
 	Waited   time.Duration // the time since the call's [Waiting] event, or 0 if there was none
@@ -74,6 +77,22 @@ const (
 	// attempt on one node, where it expires by its TTL. In a long outage, that can happen after one try if the
 	// node is not known to have granted the lock. It sets Node, Addr and Err.
 	Abandoned Kind = "abandoned"
+)
+
+// OwnedCall means that a call has returned which acquires, renews or releases an owned lock, or a set of them. It sets
+// Operation, Owner, Count and Took, and Lock is the first of the set. If the call has failed, it sets Err and Reason.
+// Reason is then [Missing] or [Revoked] if the owner has lost a lock, and otherwise as for [NotAcquired]. The event
+// never has the lock's data, so Err does not wrap the call's HeldError.
+const OwnedCall Kind = "owned call"
+
+// An Operation says what an [OwnedCall] did.
+type Operation string
+
+// The operations on owned locks.
+const (
+	Acquire Operation = "acquire" // Acquire or TryAcquire
+	Renew   Operation = "renew"
+	Release Operation = "release" // Release or ForceRelease
 )
 
 // These events describe nodes, and set Node and Addr. They are based on the calls that locks make,

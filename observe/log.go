@@ -20,9 +20,9 @@ const (
 
 // Log returns an observer that writes to logger, or to [slog.Default] if logger is nil.
 //
-// A node going down, a lost lease, a failed release, a subscription that the server refuses and
-// dropped events are logged at level Warn. A node recovering and a call that waited for 10 s or more
-// are logged at level Info. Everything else is logged at level Debug.
+// A node going down, a lost lease, a failed release, a renewal that finds its owned lock gone, a subscription that the
+// server refuses and dropped events are logged at level Warn. A node recovering and a call of Lock that waited for 10 s
+// or more are logged at level Info. Everything else is logged at level Debug.
 //
 // Losing a thousand leases at once does not flood the log. After five similar events, Log writes only
 // the latest one every 10 s, with the number that it skipped as the attribute "skipped".
@@ -122,6 +122,8 @@ func (e *Event) burstKey() string {
 		return "subscription " + strconv.Itoa(e.Node) + e.Addr
 	case e.Kind == Lost, e.Kind == Dropped, e.isFailedRelease():
 		return string(e.Kind)
+	case e.isOwnedFailure():
+		return "owned " + string(e.Operation)
 	case e.Waited >= longWaitTime:
 		return "wait for " + e.Type + " " + e.Lock
 	default:
@@ -131,10 +133,16 @@ func (e *Event) burstKey() string {
 
 func (e *Event) isFailedRelease() bool { return e.Kind == Released && e.Err != nil }
 
+// isOwnedFailure reports whether an owned lock was not released, or was gone when it was to be renewed.
+func (e *Event) isOwnedFailure() bool {
+	isGone := e.Reason == Missing || e.Reason == Revoked
+	return e.Operation == Release && e.Err != nil || e.Operation == Renew && isGone
+}
+
 func (e *Event) level() slog.Level {
 	subscriptionRefused := e.Kind == Unsubscribed && failure.Reply(e.Err) != ""
 	switch {
-	case e.Kind == NodeDown, e.Kind == Lost, e.Kind == Dropped, e.isFailedRelease(), subscriptionRefused:
+	case e.Kind == NodeDown, e.Kind == Lost, e.Kind == Dropped, e.isFailedRelease(), e.isOwnedFailure(), subscriptionRefused:
 		return slog.LevelWarn
 	case e.Kind == NodeUp, e.Waited >= longWaitTime:
 		return slog.LevelInfo
@@ -166,15 +174,23 @@ var messages = map[Kind]string{
 	Dropped:         "events dropped",
 }
 
+func (e *Event) message() string {
+	switch {
+	case e.isFailedRelease():
+		return "release not confirmed"
+	case e.Kind == OwnedCall && e.Err != nil:
+		return "owned " + string(e.Operation) + " failed"
+	case e.Kind == OwnedCall:
+		return "owned " + string(e.Operation) + " succeeded"
+	default:
+		return cmp.Or(messages[e.Kind], string(e.Kind))
+	}
+}
+
 func (l *eventLogger) write(e Event, extra ...slog.Attr) {
 	handler := l.logger().Handler()
 	if !handler.Enabled(e.context(), e.level()) { // the level may have changed while e was throttled
 		return
-	}
-
-	message := cmp.Or(messages[e.Kind], string(e.Kind))
-	if e.isFailedRelease() {
-		message = "release not confirmed"
 	}
 
 	var attrs []slog.Attr
@@ -186,6 +202,7 @@ func (l *eventLogger) write(e Event, extra ...slog.Attr) {
 	addIf(e.Type != "", slog.String("lock", e.Lock))
 	addIf(e.Type != "", slog.String("type", e.Type))
 	addIf(e.Shared, slog.Bool("shared", true))
+	addIf(e.Owner != "", slog.String("owner", e.Owner))
 	addIf(e.ID != "", slog.String("id", e.ID))
 	addIf(e.Token != 0, slog.Int64("token", e.Token))
 	addIf(e.Node >= 0, slog.Int("node", e.Node))
@@ -200,7 +217,7 @@ func (l *eventLogger) write(e Event, extra ...slog.Attr) {
 
 	var source [1]uintptr
 	runtime.Callers(1, source[:])
-	record := slog.NewRecord(e.Time, e.level(), "redlatch: "+message, source[0])
+	record := slog.NewRecord(e.Time, e.level(), "redlatch: "+e.message(), source[0])
 	record.AddAttrs(append(attrs, extra...)...)
 	_ = handler.Handle(e.context(), record) // slog.Logger ignores this error too
 }

@@ -62,6 +62,10 @@ func newLog(level slog.Level) (func(observe.Event), *logBuffer) {
 	return observe.Log(slog.New(slog.NewTextHandler(buffer, &slog.HandlerOptions{Level: level}))), buffer
 }
 
+func ownedCall(operation observe.Operation, reason observe.Reason) observe.Event {
+	return observe.Event{Kind: observe.OwnedCall, Operation: operation, Reason: reason, Err: io.EOF}
+}
+
 func TestLogLevelsAndMessages(t *testing.T) {
 	denied := errors.New("NOPERM denied")
 	for _, tt := range []struct {
@@ -72,6 +76,11 @@ func TestLogLevelsAndMessages(t *testing.T) {
 		{observe.Event{Kind: observe.Lost}, "WARN", "lease lost"},
 		{observe.Event{Kind: observe.Dropped}, "WARN", "events dropped"},
 		{observe.Event{Kind: observe.Released, Err: io.EOF}, "WARN", "release not confirmed"},
+		{ownedCall(observe.Renew, observe.Missing), "WARN", "owned renew failed"},
+		{ownedCall(observe.Renew, observe.Revoked), "WARN", "owned renew failed"},
+		{ownedCall(observe.Release, observe.Outage), "WARN", "owned release failed"},
+		{ownedCall(observe.Acquire, observe.Contended), "DEBUG", "owned acquire failed"},
+		{observe.Event{Kind: observe.OwnedCall, Operation: observe.Release}, "DEBUG", "owned release succeeded"},
 		{observe.Event{Kind: observe.Unsubscribed, Err: denied}, "WARN", "unsubscribed"},
 		{observe.Event{Kind: observe.NodeUp}, "INFO", "node up"},
 		{observe.Event{Kind: observe.Acquired, Waited: 10 * time.Second}, "INFO", "lock acquired"},

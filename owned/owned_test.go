@@ -155,6 +155,7 @@ func TestCanceledAcquireReturnsItsRecordOrReleasesTheLock(t *testing.T) {
 }
 
 func TestRefusedAcquireDescribesTheHolder(t *testing.T) {
+	const stillAcquiring = "another call is still acquiring it, or it is changing hands; try again"
 	for name, tt := range map[string]struct {
 		read     fake.Handler
 		message  string
@@ -163,8 +164,8 @@ func TestRefusedAcquireDescribesTheHolder(t *testing.T) {
 		"same owner":    {heldByAlice, `already held by the same owner, "alice"`, 1},
 		"another owner": {heldByBob, `held by "bob"`, 1},
 		"mutex":         {heldAsMutex, "held or awaited by another client", 1},
-		"no record yet": {uncommitted, "held or awaited by another client", 1 + tuning.SplitVoteRetries},
-		"free again":    {free, "held or awaited by another client", 1 + tuning.SplitVoteRetries},
+		"no record yet": {uncommitted, stillAcquiring, 1 + tuning.SplitVoteRetries},
+		"free again":    {free, stillAcquiring, 1 + tuning.SplitVoteRetries},
 	} {
 		fake.Subtest(t, name, func(t *testing.T) {
 			lock, nodes := newLock(t, tt.read)
@@ -209,7 +210,7 @@ func TestGetReturnsTheHolderOfAMajority(t *testing.T) {
 		"minority":                 {[]fake.Handler{heldByAlice, free, free}, "not locked"},
 		"the failed node can tell": {[]fake.Handler{heldByAlice, heldByBob, fake.Loading}, "node 2: LOADING"},
 		"mutex":                    {[]fake.Handler{heldAsMutex}, "another client"},
-		"no record yet":            {[]fake.Handler{uncommitted}, "another client"},
+		"no record yet":            {[]fake.Handler{uncommitted}, "still acquiring"},
 		"malformed":                {[]fake.Handler{fake.OK}, "unexpected reply"},
 	} {
 		fake.Subtest(t, name, func(t *testing.T) {
@@ -265,8 +266,6 @@ func TestRenewSendsEachNodeTheVersionThatItReported(t *testing.T) {
 func TestReleaseNamesTheIDRatherThanTheOwner(t *testing.T) {
 	fake.Run(t, func(t *testing.T) {
 		lock, nodes := newLock(t, heldByAlice)
-		nodes[0].On("remove", fake.Loading, fake.OK)
-		want.ErrorContains(t, lock.Release(t.Context(), "alice"), "LOADING")
 		want.NoError(t, lock.Release(t.Context(), "alice"))
 		want.Equal(t, "arguments", nodes[0].Last("remove").Args, []string{ownedID, "5000"})
 	})

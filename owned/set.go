@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/redlatch/redlatch/core"
+	"github.com/redlatch/redlatch/core/engine"
 	"github.com/redlatch/redlatch/internal/failure"
 )
 
@@ -18,13 +19,11 @@ import (
 //
 // Its methods work on all members concurrently, so they take about as many round trips as those of a Lock, and have the
 // same errors. The records that they return are in the order of the arguments of [All].
-//
-// Each member takes a goroutine during a call. A set of tens of thousands may be too large to acquire within three
-// times [core.Options].Timeout, and then fails with [core.ErrLost].
 type Set struct{ locks []*Lock }
 
-// All returns the set of the given locks. It does not contact the nodes. If there are no locks, if one is nil, or if a
-// name is listed twice, every operation returns [core.ErrInvalid] before anything is sent.
+// All returns the set of the given locks. It does not contact the nodes. If there are no locks or more than
+// [MaxSetSize], if one is nil, or if a name is listed twice, every operation returns [core.ErrInvalid] before anything
+// is sent.
 func All(locks ...*Lock) *Set { return &Set{slices.Clone(locks)} }
 
 // TryAcquire acquires all the locks for owner, or none, as [Lock.TryAcquire] does for one. Each gets ttl and data. If
@@ -35,8 +34,9 @@ func All(locks ...*Lock) *Set { return &Set{slices.Clone(locks)} }
 // Then owner may keep some or all of them for ttl.
 //
 // If owner already holds all the locks, the HeldError has SameOwner and describes the lock that expires first;
-// [Set.Renew] returns all the records. If owner holds only some, it names one of those, without SameOwner. To go on,
-// either release the set and acquire it again, or acquire the missing locks and then renew the set.
+// [Set.Renew] returns all the records. If owner holds only some and the rest are free, it names one of owner's, without
+// SameOwner. Then call again without that lock, and finally renew the whole set. Do not release the set, because
+// another call may be relying on those locks.
 func (s *Set) TryAcquire(ctx context.Context, owner string, ttl time.Duration, data []byte) ([]Record, error) {
 	return s.acquire(ctx, (*acquireCall).try, owner, ttl, data)
 }
@@ -45,62 +45,49 @@ func (s *Set) TryAcquire(ctx context.Context, owner string, ttl time.Duration, d
 // any of the locks when it is called, or gets the one that it is waiting for.
 //
 // Callers whose sets overlap do not deadlock, whatever the order of the locks. A caller waits in the queue of one lock
-// at a time, and keeps others out of the rest for only about 100 ms plus a few round trips. A set can therefore starve
-// if its locks are never free together, which is likelier the larger it is. Give ctx a deadline.
+// at a time. Meanwhile it keeps others out of those that it already has, for 100 ms plus a few round trips at each
+// wait, and for up to three quarters of [core.Options].Timeout in all. A set can starve if its locks are never free
+// together, which is likelier the larger it is. Give ctx a deadline.
 func (s *Set) Acquire(ctx context.Context, owner string, ttl time.Duration, data []byte) ([]Record, error) {
 	return s.acquire(ctx, (*acquireCall).wait, owner, ttl, data)
 }
 
-// Renew calls [Lock.Renew] for every lock. If owner has lost any of them, the error wraps [ErrNotLocked] or a
-// [*HeldError] for each of those, and nothing else. After any error, the other locks may have been renewed, so release
-// the set if you give up.
-func (s *Set) Renew(ctx context.Context, owner string, ttl time.Duration) ([]Record, error) {
-	if err := s.check(func(l *Lock) error { return errors.Join(l.checkOwner(owner), l.checkTTL(ttl)) }); err != nil {
-		return nil, err
+// size returns the number of locks. It is 0 for a nil Set.
+func (s *Set) size() int {
+	if s == nil {
+		return 0
 	}
-
-	records := make([]Record, len(s.locks))
-	gone, failed := splitErrors(concurrently(s.locks, func(i int, l *Lock) (err error) {
-		records[i], err = l.Renew(ctx, owner, ttl)
-		return err
-	}))
-
-	switch {
-	case len(gone) > 0: // trying again cannot help
-		return nil, summarize(gone)
-	case len(failed) > 0:
-		return nil, summarize(failed)
-	default:
-		return records, nil
-	}
+	return len(s.locks)
 }
 
-// Release calls [Lock.Release] for every lock, and so releases all that owner still holds. The error wraps
-// [ErrNotLocked] or a [*HeldError] for each of the others. It wraps neither while owner may still hold a lock, as after
-// a [core.NodeError]; then call it again.
-func (s *Set) Release(ctx context.Context, owner string) error {
-	if err := s.check(func(l *Lock) error { return errors.Join(l.checkOwner(owner), l.resource.Err()) }); err != nil {
-		return err
+func (s *Set) resources() []*engine.Resource {
+	resources := make([]*engine.Resource, len(s.locks))
+	for i, l := range s.locks {
+		resources[i] = l.resource
 	}
-
-	gone, failed := splitErrors(concurrently(s.locks, func(_ int, l *Lock) error { return l.Release(ctx, owner) }))
-	if len(failed) > 0 { // a caller that ignores ErrNotLocked must not miss these
-		return summarize(failed)
-	}
-	return summarize(gone)
+	return resources
 }
 
-// check returns an error if the set is invalid, or if checkArguments returns one for any lock.
-func (s *Set) check(checkArguments func(*Lock) error) error {
-	if s == nil || len(s.locks) == 0 {
+// checkMembers returns an error if the set is empty, or has something that is not a lock.
+func (s *Set) checkMembers() error {
+	if s.size() == 0 {
 		return fmt.Errorf("redlatch: owned.All: %w: no locks were given", core.ErrInvalid)
+	}
+	if i := slices.IndexFunc(s.locks, func(l *Lock) bool { return l == nil || l.resource == nil }); i >= 0 {
+		return fmt.Errorf("redlatch: owned.All: %w: lock %d is nil or zero", core.ErrInvalid, i)
+	}
+	return nil
+}
+
+// check returns an error if the set is too large or has a name twice, or if checkArguments returns one for any lock.
+func (s *Set) check(checkArguments func(*Lock) error) error {
+	if len(s.locks) > MaxSetSize {
+		return fmt.Errorf("redlatch: owned.All: %w: the set has %d locks; it may have at most %d",
+			core.ErrInvalid, len(s.locks), MaxSetSize)
 	}
 
 	isListed := make(map[string]bool, len(s.locks))
-	for i, l := range s.locks {
-		if l == nil || l.resource == nil {
-			return fmt.Errorf("redlatch: owned.All: %w: lock %d is nil or zero", core.ErrInvalid, i)
-		}
+	for _, l := range s.locks {
 		if err := checkArguments(l); err != nil {
 			return err
 		}
@@ -130,7 +117,7 @@ func concurrently[T any](items []T, f func(i int, item T) error) []error {
 // splitErrors separates the errors which show that the owner does not hold a lock from those that leave it open.
 func splitErrors(errs []error) (gone, failed []error) {
 	for _, err := range errs {
-		if errors.Is(err, ErrNotLocked) || errors.Is(err, core.ErrNotAcquired) {
+		if isGone(err) {
 			gone = append(gone, err)
 		} else {
 			failed = append(failed, err)

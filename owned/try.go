@@ -59,24 +59,30 @@ func (m *member) findHolder(ctx context.Context, isLastAttempt bool) error {
 // refusal returns the error for an attempt whose refused members have their holders set. isFinal reports that another
 // attempt would end the same way.
 func (c *acquireCall) refusal(ctx context.Context, refused []*member) (isFinal bool, err error) {
-	own := slices.DeleteFunc(slices.Clone(refused), func(m *member) bool { return m.holder.Owner != c.owner })
+	isOwn := func(m *member) bool { return m.holder.Owner == c.owner && !m.holder.isRevoked }
+	own := slices.DeleteFunc(slices.Clone(refused), func(m *member) bool { return !isOwn(m) })
+	hadOwnLock := c.foundOwnLock
+	c.foundOwnLock = len(own) > 0
 	if len(own) == len(c.members) {
 		return c.confirmAll(ctx)
 	}
 
-	// A part of the set is not confirmed, because that would keep a failed call from releasing it. The owner's other
-	// call may also be in the middle of its commit.
-	if len(own) > 0 {
-		isCommitting := slices.ContainsFunc(refused, func(m *member) bool { return !m.holder.isSettled() })
-		return !isCommitting, fmt.Errorf("%w, who holds only a part of the set", own[0].heldError())
+	if i := slices.IndexFunc(refused, func(m *member) bool { return m.holder.isSettled() && !isOwn(m) }); i >= 0 {
+		return true, refused[i].heldError()
+	}
+	if i := slices.IndexFunc(refused, func(m *member) bool { return !m.holder.isSettled() }); i >= 0 {
+		return false, refused[i].heldError() // perhaps the owner's other call is in the middle of its commit
 	}
 
-	for _, m := range refused {
-		if m.holder.isSettled() {
-			return true, m.heldError()
-		}
+	// The other members were free, but that was before the owner's were read. Another call may have acquired the whole
+	// set in between, so it takes a second attempt to be sure.
+	if !hadOwnLock {
+		return false, own[0].changingHandsError()
 	}
-	return false, refused[0].heldError()
+
+	// A part of the set is not confirmed, because that would keep a failed call from releasing it.
+	return true, fmt.Errorf("%w, who holds only a part of the set; acquire the other locks, and then renew the set",
+		own[0].heldError())
 }
 
 // confirmAll is the part of refusal for an owner that was found to hold every lock.
@@ -92,7 +98,7 @@ func (c *acquireCall) confirmAll(ctx context.Context) (isFinal bool, err error) 
 		return true, failed[0]
 	}
 	if len(gone) > 0 {
-		return false, c.members[0].heldError()
+		return false, c.members[0].changingHandsError()
 	}
 
 	earliest := slices.MinFunc(c.members, func(a, b *member) int {
@@ -115,20 +121,22 @@ func (l *Lock) confirm(ctx context.Context, id string) (validUntil time.Time, er
 	return expiry(start, millisLeft[len(millisLeft)-l.resource.Quorum()]), nil
 }
 
-func (m *member) heldError() error {
-	return m.explain(&HeldError{Name: m.Name(), Holder: m.holder.Record}, m.mutexErr)
+func (m *member) heldError() error { return m.explain(m.holder.heldError(m.Name()), m.mutexErr) }
+
+func (m *member) changingHandsError() error {
+	return m.resource.Wrap(&HeldError{Name: m.Name(), Acquiring: true})
 }
 
-// explain returns the error for the user, given a refusal that wraps a HeldError. If that has no owner to name, the
+// explain returns the error for the user, given a refusal that wraps a HeldError. If that has nothing to tell, the
 // mutex's own error says more about who is in the way.
 func (l *Lock) explain(refusal, mutexErr error) error {
-	if isHeldBy(refusal, "") {
+	if held := heldErrorIn(refusal); held.Holder.Owner == "" && !held.Acquiring {
 		return failure.WithMessage(refusal, mutexErr.Error())
 	}
 	return l.resource.Wrap(refusal)
 }
 
 func isHeldBy(err error, owner string) bool {
-	var held *HeldError
-	return errors.As(err, &held) && held.Holder.Owner == owner
+	held, ok := errors.AsType[*HeldError](err)
+	return ok && held.Holder.Owner == owner
 }

@@ -24,7 +24,7 @@ func (c *acquireCall) wait(ctx context.Context) error {
 	// finds any member that the owner holds. The wait then outlasts or reports an outage of the nodes.
 	var err error
 	if len(c.members) > 1 {
-		if err = c.try(ctx); err == nil || isHeldBy(err, c.owner) {
+		if err = c.try(ctx); err == nil || c.endsWait(err) {
 			return err
 		}
 		if i := slices.IndexFunc(c.members, (*member).isInvalid); i >= 0 {
@@ -38,10 +38,16 @@ func (c *acquireCall) wait(ctx context.Context) error {
 		}
 
 		// try confirms the owner's locks. If they have just passed to someone else, wait again.
-		if err = c.try(ctx); isHeldBy(err, c.owner) || !errors.Is(err, core.ErrNotAcquired) {
+		if err = c.try(ctx); c.endsWait(err) || !errors.Is(err, core.ErrNotAcquired) {
 			return err
 		}
 	}
+}
+
+// endsWait reports whether an error of try shows that the owner holds some of the locks, which the call must not wait
+// for. The error itself may be about a rival's lock.
+func (c *acquireCall) endsWait(err error) bool {
+	return isHeldBy(err, c.owner) || c.foundOwnLock && !heldErrorIn(err).Acquiring
 }
 
 // isInvalid reports whether the latest attempt found the lock or its keys invalid, and no node's recovery would help.
@@ -152,5 +158,5 @@ func readHolder(ctx context.Context, r *engine.Resource) error {
 	if err != nil || h.id == "" {
 		return nil
 	}
-	return &HeldError{Name: r.Name(), Holder: h.Record}
+	return h.heldError(r.Name())
 }

@@ -21,6 +21,18 @@ func (r *Resource) event(ctx context.Context, e observe.Event) observe.Event {
 	return r.describe(e)
 }
 
+// IsObserved reports whether the engine has an observer.
+func (r *Resource) IsObserved() bool { return r.engine.events != nil }
+
+// Emit reports e to the observer, as an event of this lock and of the call whose context is ctx. If e has an error but
+// no reason, it gets the one that a failed Lock would have.
+func (r *Resource) Emit(ctx context.Context, e observe.Event) {
+	if e.Err != nil && e.Reason == "" {
+		e.Reason = reasonFor(e.Err)
+	}
+	r.engine.events.Emit(r.event(ctx, e))
+}
+
 // Emit reports to the observer that something has happened to the acquisition on the node that sent
 // reply.
 func (a *Acquisition) Emit(kind observe.Kind, reply Reply) {

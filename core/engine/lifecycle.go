@@ -21,21 +21,23 @@ type lifecycle struct {
 	draining         context.Context // canceled by Shutdown; from then on, only holders are served
 	startDraining    context.CancelFunc
 
-	closed    atomic.Bool   // Close has been called; see Engine.Close for how that is atomic with starting work
-	closeDone chan struct{} // closed when the first call of Close returns
+	closed     atomic.Bool   // Close has been called; see Engine.Close for how that is atomic with starting work
+	closeBegun chan struct{} // closed at the same time
+	closeDone  chan struct{} // closed when the first call of Close returns
 
 	mu      sync.Mutex
-	running map[runningLease]struct{} // the leases that Run is using, even if they have ended
+	running map[runningWork]struct{}
 }
 
-// A runningLease is a lease under which a function may be running.
-type runningLease interface {
-	Name() string
-	isReleased() bool
+// A runningWork is user work that exiting would cut short: a call from [BeginWork], or a lease that Run is using, even
+// if it has ended.
+type runningWork interface {
+	// locksInUse returns the names of the locks that it still needs. No mutex may be held.
+	locksInUse() []string
 }
 
 func newLifecycle() *lifecycle {
-	l := &lifecycle{closeDone: make(chan struct{}), running: map[runningLease]struct{}{}}
+	l := &lifecycle{closeBegun: make(chan struct{}), closeDone: make(chan struct{}), running: map[runningWork]struct{}{}}
 	l.draining, l.startDraining = context.WithCancel(context.Background())
 	l.background, l.cancelBackground = context.WithCancel(context.Background())
 	return l
@@ -72,33 +74,32 @@ func (l *lifecycle) beginClose() (isFirst bool) {
 		<-l.closeDone
 		return false
 	}
+	close(l.closeBegun)
 	return true
 }
 
 func (l *lifecycle) endClose()      { close(l.closeDone) }
 func (l *lifecycle) isClosed() bool { return l.closed.Load() }
 
-// setRunning records whether Run is using lease.
-func (l *lifecycle) setRunning(lease runningLease, isRunning bool) {
+// setRunning records whether w is running.
+func (l *lifecycle) setRunning(w runningWork, isRunning bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if isRunning {
-		l.running[lease] = struct{}{}
+		l.running[w] = struct{}{}
 	} else {
-		delete(l.running, lease)
+		delete(l.running, w)
 	}
 }
 
-// runningLocks returns the sorted names of the locks under which functions are running. No mutex may be held.
+// runningLocks returns the sorted names of the locks that running work still needs. No mutex may be held.
 func (l *lifecycle) runningLocks() (names []string) {
 	l.mu.Lock()
-	leases := slices.Collect(maps.Keys(l.running))
+	running := slices.Collect(maps.Keys(l.running))
 	l.mu.Unlock()
 
-	for _, lease := range leases {
-		if !lease.isReleased() { // Run also waits for the release, after its function has returned
-			names = append(names, lease.Name())
-		}
+	for _, w := range running {
+		names = append(names, w.locksInUse()...)
 	}
 	slices.Sort(names)
 	return slices.Compact(names)

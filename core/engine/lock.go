@@ -46,10 +46,7 @@ func (r *Resource) beginCall(ctx context.Context) error {
 	if err := e.transport.Err(); err != nil {
 		return err
 	}
-
-	e.life.beginUserWork() // first, so that Close waits for any call that has not seen the flag
-	if !e.serves(ctx) {
-		e.life.endUserWork()
+	if !e.admit(ctx) {
 		return errEngineClosed
 	}
 	return nil

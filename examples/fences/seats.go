@@ -13,6 +13,8 @@ import (
 	"github.com/redlatch/redlatch/owned"
 )
 
+const holdTime = 10 * time.Minute
+
 func seatSet(locks *redlatch.Provider, seats []string) *owned.Set {
 	var members []*owned.Lock
 	for _, seat := range seats {
@@ -24,11 +26,11 @@ func seatSet(locks *redlatch.Provider, seats []string) *owned.Set {
 // HoldSeats holds all the seats for a cart, or none. If one is taken, the error wraps an [*owned.HeldError].
 func HoldSeats(ctx context.Context, locks *redlatch.Provider, cartID string, seats []string) error {
 	set := seatSet(locks, seats)
-	_, err := set.TryAcquire(ctx, cartID, 10*time.Minute, nil)
+	_, err := set.TryAcquire(ctx, cartID, holdTime, nil)
 
 	var held *owned.HeldError
 	if errors.As(err, &held) && held.SameOwner { // this request is being retried
-		_, err = set.Renew(ctx, cartID, 10*time.Minute)
+		_, err = set.Renew(ctx, cartID, holdTime)
 	}
 	return err
 }
@@ -39,7 +41,8 @@ func CheckOut(
 	ctx context.Context, locks *redlatch.Provider, db *pgxpool.Pool, cartID string, seats []string,
 	sell func(pgx.Tx) error,
 ) error {
-	records, err := seatSet(locks, seats).Renew(ctx, cartID, time.Minute) // fails if any seat is gone
+	// Renew sets the time that is left, so less than holdTime would cut the hold short if the payment fails.
+	records, err := seatSet(locks, seats).Renew(ctx, cartID, holdTime) // fails if any seat is gone
 	if err != nil {
 		return err
 	}

@@ -5,6 +5,7 @@ package fences_test
 import (
 	"errors"
 	"testing"
+	"time"
 
 	"github.com/jackc/pgx/v5"
 
@@ -12,6 +13,21 @@ import (
 	"github.com/redlatch/redlatch/owned"
 	"github.com/redlatch/redlatch/redlatchtest"
 )
+
+func TestFailedPaymentDoesNotShortenTheHold(t *testing.T) {
+	t.Parallel()
+	ctx, db, locks := t.Context(), startPostgres(t), redlatchtest.New(t, nil)
+	createAccounts(t, db)
+	seats, errDeclined := []string{"seat/7"}, errors.New("the card was declined")
+	check(t, fences.HoldSeats(ctx, locks, "cart", seats))
+
+	err := fences.CheckOut(ctx, locks, db, "cart", seats, func(pgx.Tx) error { return errDeclined })
+	record, getErr := locks.OwnedLock("seat/7").Get(ctx)
+	check(t, getErr)
+	if left := time.Until(record.ValidUntil); !errors.Is(err, errDeclined) || left < 5*time.Minute {
+		t.Errorf("got %v with %v left of the hold, want the payment's error and about ten minutes", err, left)
+	}
+}
 
 func TestCartThatHasLostASeatCannotCheckOut(t *testing.T) {
 	t.Parallel()

@@ -371,15 +371,15 @@ var callerMutants = []mutant{
 	{
 		rule: "Close reports a function that it leaves running.",
 		file: "core/engine/close.go",
-		from: "errors.Join(err, e.runningFunctionsError())",
+		from: "errors.Join(err, e.runningWorkError())",
 		to:   "errors.Join(err)",
 		test: "tests/virtual/TestCloseNamesOnlyTheLocksOfRunningFunctions",
 	},
 	{
 		rule: "Close does not report a release as a running function.",
-		file: "core/engine/lifecycle.go",
-		from: "if !lease.isReleased() {",
-		to:   "if true {",
+		file: "core/engine/locklease.go",
+		from: "!l.releasedAt.IsZero(); isReleased {",
+		to:   "false; isReleased {",
 		test: "tests/virtual/TestCloseDoesNotMistakeAHungReleaseForARunningFunction",
 	},
 	{

@@ -53,7 +53,7 @@ var ownedMutants = []mutant{
 	},
 	{
 		rule: "On a single node, the restart guard does not stop the renewal of an owned lock.",
-		file: "owned/owned.go",
+		file: "owned/renew.go",
 		from: "l.resource.NumNodes() > 1",
 		to:   "l.resource.NumNodes() > 0",
 		test: "tests/virtual/TestGuardedNodeRenewsAnOwnedLockAndConfirmsItLater",
@@ -166,14 +166,14 @@ var ownedMutants = []mutant{
 	{
 		rule: "A refusal says whether the holder is the same owner.",
 		file: "owned/try.go",
-		from: "m.holder.Owner != c.owner",
-		to:   `m.holder.Owner == ""`,
+		from: "m.holder.Owner == c.owner",
+		to:   "m.holder.Owner != \"\"",
 		test: "owned/TestRefusedAcquireDescribesTheHolder",
 	},
 	{
 		rule: "An owned lock is stored on a slow node too.",
 		file: "owned/acquire.go",
-		from: "m.acquired.Acquisition.AwaitSlowNodes(ctx)",
+		from: "m.acquired.Acquisition.AwaitSlowNodes(ctx, len(c.members))",
 		to:   "",
 		test: "tests/virtual/TestOwnedLockIsStoredOnASlowNode",
 	},
@@ -207,14 +207,14 @@ var ownedMutants = []mutant{
 	},
 	{
 		rule: "ForceRelease fails if it cannot remove the lock.",
-		file: "owned/owned.go",
+		file: "owned/release.go",
 		from: "if err := l.remove(ctx, h.id); err != nil {",
 		to:   "if err := l.remove(ctx, h.id); false {",
 		test: "tests/virtual/TestForceReleaseReportsThatItCouldNotRemoveTheLock",
 	},
 	{
 		rule: "ForceRelease clears a node that missed a release.",
-		file: "owned/owned.go",
+		file: "owned/release.go",
 		from: `if h.Owner == "" {`,
 		to:   "if h.records < l.resource.Quorum() {",
 		test: "tests/virtual/TestForceReleaseClearsNodesThatMissedARelease",
@@ -263,9 +263,9 @@ var ownedMutants = []mutant{
 	},
 	{
 		rule: "Get never succeeds with an empty record.",
-		file: "owned/owned.go",
-		from: `err == nil && holder.Owner != ""`,
-		to:   `err == nil && holder.id != ""`,
+		file: "owned/read.go",
+		from: "err != nil || holder.Owner == \"\"",
+		to:   "err != nil || holder.id == \"\"",
 		test: "owned/TestGetReturnsTheHolderOfAMajority",
 	},
 	{
@@ -358,7 +358,7 @@ var ownedMutants = []mutant{
 	{
 		rule: "A set does not wait while its owner holds a member.",
 		file: "owned/wait.go",
-		from: "err == nil || isHeldBy(err, c.owner)",
+		from: "err == nil || c.endsWait(err)",
 		to:   "err == nil",
 		test: "tests/virtual/TestOwnedSetHasSameOwnerOnlyIfEveryMemberIsHeld",
 	},
@@ -379,8 +379,8 @@ var ownedMutants = []mutant{
 	{
 		rule: "A set waits if only the reading of a holder has found a key of the wrong type.",
 		file: "owned/wait.go",
-		from: "err == nil || isHeldBy(err, c.owner)",
-		to:   "err == nil || isHeldBy(err, c.owner) || failure.Classify(err) == failure.Invalid",
+		from: "err == nil || c.endsWait(err)",
+		to:   "err == nil || c.endsWait(err) || failure.Classify(err) == failure.Invalid",
 		test: "tests/virtual/TestOwnedSetWaitsIfAMemberHasTheWrongTypeOnAMinority",
 	},
 	{
@@ -448,16 +448,16 @@ var ownedMutants = []mutant{
 	},
 	{
 		rule: "Renew fails if any member of a set is gone.",
-		file: "owned/set.go",
-		from: "case len(gone) > 0:",
-		to:   "case len(gone) == len(s.locks):",
+		file: "owned/renew.go",
+		from: "if len(gone) > 0 {",
+		to:   "if len(gone) == len(s.locks) {",
 		test: "tests/virtual/TestOwnedSetReportsLostMembersAndReleasesTheRest",
 	},
 	{
 		rule: "Renew fails if any member of a set cannot be renewed.",
-		file: "owned/set.go",
-		from: "case len(failed) > 0:",
-		to:   "case len(failed) == len(s.locks):",
+		file: "owned/renew.go",
+		from: "return summarize(failed)",
+		to:   "return summarize(failed[:0])",
 		test: "tests/virtual/TestOwnedSetIsNeitherConfirmedNorRenewedWithoutOneMember",
 	},
 	{
@@ -470,13 +470,13 @@ var ownedMutants = []mutant{
 	{
 		rule: "A retry waits briefly for the rest of a set that its owner is committing.",
 		file: "owned/try.go",
-		from: "return !isCommitting,",
-		to:   "return isCommitting || true,",
+		from: "return false, refused[i].heldError()",
+		to:   "return true, refused[i].heldError()",
 		test: "tests/virtual/TestRetryDuringTheCommitOfAnOwnedSetGetsSameOwner",
 	},
 	{
 		rule: "A member that is gone does not hide a release that has failed.",
-		file: "owned/set.go",
+		file: "owned/release.go",
 		from: "if len(failed) > 0 {",
 		to:   "if len(gone) == 0 {",
 		test: "tests/virtual/TestOwnedSetReportsTheErrorThatTheCallerMustActOn",

@@ -106,7 +106,7 @@ func reuseName(k kind, lock func(p *process, name string) redlatch.Locker) func(
 	}
 }
 
-func reuseRevokedID(revoke func(context.Context, redlatch.Locker, string) error) func(*world, *process) {
+func reuseRevokedID(revoke func(context.Context, admin.Lock, string) error) func(*world, *process) {
 	return func(w *world, p *process) {
 		w.lock(w.newProcess().mutex())
 		id := w.nodes[2].holders(mutex)[0]

@@ -116,7 +116,7 @@ func TestOwnedSetHasSameOwnerOnlyIfEveryMemberIsHeld(t *testing.T) {
 		p := w.newProcess()
 		w.ownSet("a", "bob", time.Minute)
 		w.ownSet("c", "alice", time.Minute)
-		w.wantHeldMember(errorOf(acquire(p.ownedSet("abc"), w.ctx, "alice", time.Minute, nil)), "c", "alice", false)
+		w.wantHeldMember(errorOf(acquire(p.ownedSet("abc"), w.ctx, "alice", time.Minute, nil)), "a", "bob", false)
 		w.wantHeldMember(errorOf(acquire(p.ownedSet("bc"), w.ctx, "alice", time.Minute, nil)), "c", "alice", false)
 		w.wantOwners("bob - alice")
 		wantEqual(w, "confirmations", p.calls("confirm"), 0)
@@ -433,7 +433,7 @@ func TestInvalidOwnedSetSendsNothing(t *testing.T) {
 		a := p.OwnedLock("a")
 		for _, set := range []*owned.Set{
 			nil, {}, owned.All(), owned.All(a, nil), owned.All(a, &owned.Lock{}), p.ownedSet("aba"),
-			owned.All(a, p.OwnedLock(recordKey)),
+			owned.All(a, p.OwnedLock(recordKey)), p.largeSet(owned.MaxSetSize + 1),
 		} {
 			w.wantError(errorOf(set.TryAcquire(w.ctx, "alice", time.Minute, nil)), redlatch.ErrInvalid)
 			w.wantError(errorOf(set.Acquire(w.ctx, "alice", time.Minute, nil)), redlatch.ErrInvalid)

@@ -279,7 +279,7 @@ func TestShortTTLDoesNotRunOutWhileAnOwnerWaitsForTheLastNode(t *testing.T) {
 }
 
 // An observer that saw a wait begin would never see it end, because there is no lease.
-func TestWaitingOwnerEmitsNoEvents(t *testing.T) {
+func TestWaitingOwnerEmitsOnlyTheEventOfItsCall(t *testing.T) {
 	run(t, 1, func(w *world) {
 		var events atomic.Int64
 		p := w.newProcessWith(redlatch.Options{Observer: func(e observe.Event) {
@@ -293,7 +293,7 @@ func TestWaitingOwnerEmitsNoEvents(t *testing.T) {
 		alice.acquired(2 * fewRoundTrips)
 
 		w.mustSucceed(p.Close())
-		wantEqual(w, "events", events.Load(), 0)
+		wantEqual(w, "events", events.Load(), 1)
 	})
 }
 

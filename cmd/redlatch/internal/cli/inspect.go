@@ -14,7 +14,6 @@ import (
 	"github.com/redlatch/redlatch/admin"
 	"github.com/redlatch/redlatch/cmd/redlatch/internal/scan"
 	"github.com/redlatch/redlatch/internal/failure"
-	"github.com/redlatch/redlatch/owned"
 	"github.com/redlatch/redlatch/redlock"
 	"github.com/redlatch/redlatch/semaphore"
 )
@@ -56,25 +55,15 @@ func (s *session) inspect(ctx context.Context, id scan.Lock) (*snapshot, error) 
 	if err != nil {
 		return nil, err
 	}
-	return s.newSnapshot(ctx, lock, state)
+	return s.newSnapshot(lock, state), nil
 }
 
-// newSnapshot completes state with the record of an owned lock.
-func (s *session) newSnapshot(ctx context.Context, lock redlatch.Locker, state *admin.State) (*snapshot, error) {
+func (s *session) newSnapshot(lock redlatch.Locker, state *admin.State) *snapshot {
 	snap := &snapshot{State: state, lock: lock, numNodes: len(s.nodes)}
 	if state.Type == scan.Semaphore {
 		snap.numNodes = 1
 	}
-	if !slices.ContainsFunc(snap.holders(), isOwned) {
-		return snap, nil
-	}
-
-	var err error
-	snap.record, err = s.ownedLock(state.Name).Get(ctx)
-	if errors.Is(err, owned.ErrNotLocked) || errors.Is(err, redlatch.ErrNotAcquired) { // it is changing hands
-		err = nil
-	}
-	return snap, err
+	return snap
 }
 
 // lookUp returns the locks with the given name that are in use. If lockType is set, it returns that lock even

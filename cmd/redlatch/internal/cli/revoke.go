@@ -60,7 +60,7 @@ func (a *app) askCommand() *cobra.Command {
 			if err := admin.RequestRelease(ctx, snap.lock); err != nil {
 				return err
 			}
-			asked, names = append(asked, holders...), append(names, snap.listHolders(holders))
+			asked, names = append(asked, holders...), append(names, listHolders(holders))
 		}
 
 		if len(asked) == 0 {
@@ -72,7 +72,7 @@ func (a *app) askCommand() *cobra.Command {
 }
 
 func cannotReceiveRequests(h admin.Holder) bool {
-	return h.Foreign || h.Revoked || h.Released || isOwned(h)
+	return h.Foreign || h.Revoked || h.Released || h.Owner != ""
 }
 
 func (a *app) revokeCommand() *cobra.Command {
@@ -109,7 +109,7 @@ func (s *session) revoke(ctx context.Context, snap *snapshot, h admin.Holder, no
 		revoke, consequence = admin.RevokeNow, "the holder may keep working until it finds out"
 	case h.Released:
 		return fmt.Errorf("%s has already released %q; use --now to cancel its minimum hold time",
-			snap.nameOf(h), snap.Name)
+			nameOf(h), snap.Name)
 	case !h.Until.IsZero():
 		consequence += fmt.Sprintf(", in %v", roughly(time.Until(h.Until)))
 	}
@@ -117,7 +117,7 @@ func (s *session) revoke(ctx context.Context, snap *snapshot, h admin.Holder, no
 	if err := revoke(ctx, snap.lock, h.ID); err != nil {
 		return err
 	}
-	return s.printResult(map[string]any{"revoked": h}, "revoked %q from %s; %s", snap.Name, snap.nameOf(h), consequence)
+	return s.printResult(map[string]any{"revoked": h}, "revoked %q from %s; %s", snap.Name, nameOf(h), consequence)
 }
 
 // findHolder returns the one holder whose ID, label or owner is wanted.
@@ -128,7 +128,10 @@ func findHolder(name string, snapshots []*snapshot, wanted string) (*snapshot, a
 	for _, snap := range snapshots {
 		for _, h := range snap.Holders {
 			allIDs.WriteString("\n  " + quoteIfNeeded(h.ID))
-			names := []string{h.ID, quoteIfNeeded(h.ID), h.Label, snap.ownerOf(h)}
+			names := []string{h.ID, quoteIfNeeded(h.ID), h.Label}
+			if h.HasQuorum { // a node that has missed a release may have an earlier lock of the same owner
+				names = append(names, h.Owner)
+			}
 			if wanted != "" && slices.Contains(names, wanted) {
 				matchedLock, matches = snap, append(matches, h)
 				matchedIDs.WriteString("\n  " + quoteIfNeeded(h.ID))

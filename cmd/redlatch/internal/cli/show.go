@@ -2,6 +2,7 @@ package cli
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"strings"
@@ -11,6 +12,7 @@ import (
 
 	"github.com/redlatch/redlatch/admin"
 	"github.com/redlatch/redlatch/internal/backoff"
+	"github.com/redlatch/redlatch/owned"
 )
 
 func (a *app) showCommand() *cobra.Command {
@@ -24,6 +26,9 @@ func (a *app) showCommand() *cobra.Command {
 
 	cmd.RunE = a.withStoredLocks(func(ctx context.Context, s *session, args []string) error {
 		snapshots, err := s.lookUp(ctx, *lockType, args[0])
+		if err == nil {
+			err = s.readData(ctx, snapshots)
+		}
 		switch {
 		case err != nil:
 			return err
@@ -41,6 +46,26 @@ func (a *app) showCommand() *cobra.Command {
 		return table.Flush()
 	})
 	return cmd
+}
+
+// readData adds the data to the snapshot of an owned lock, unless the lock has changed hands since.
+func (s *session) readData(ctx context.Context, snapshots []*snapshot) error {
+	for _, snap := range snapshots {
+		if snap.owner() == "" {
+			continue
+		}
+
+		record, err := s.ownedLock(snap.Name).Get(ctx)
+		if held, ok := errors.AsType[*owned.HeldError](err); ok {
+			record = held.Holder // a revoked lock still has its data
+		} else if err != nil && !errors.Is(err, owned.ErrNotLocked) {
+			return err
+		}
+		if record.Owner == snap.owner() {
+			snap.data = record.Data
+		}
+	}
+	return nil
 }
 
 // printSnapshotsAsJSON prints one object for each lock with the given name, or one that says that there is none.
@@ -83,7 +108,7 @@ func (s *snapshot) printDetails(w io.Writer, withData bool) {
 			s.printHolder(w, h, withData)
 		} else {
 			fmt.Fprintf(w, "  minority\t%s has only %d of %d nodes, and does not hold the lock\n",
-				s.nameOf(h), h.Nodes, s.numNodes)
+				nameOf(h), h.Nodes, s.numNodes)
 		}
 	}
 
@@ -101,7 +126,7 @@ func (s *snapshot) printHolder(w io.Writer, h admin.Holder, withData bool) {
 		fmt.Fprintf(w, "    %s\t%s\n", name, fmt.Sprintf(format, args...))
 	}
 
-	fmt.Fprintf(w, "  holder\t%s\n", s.nameOf(h))
+	fmt.Fprintf(w, "  holder\t%s\n", nameOf(h))
 	row("id", "%s", quoteIfNeeded(h.ID))
 	if !h.Since.IsZero() {
 		row("since", "%s (%v ago)", h.Since.Format(time.DateTime), roughly(time.Since(h.Since)))
@@ -120,8 +145,8 @@ func (s *snapshot) printHolder(w io.Writer, h admin.Holder, withData bool) {
 		row("nodes", "%d of %d", h.Nodes, s.numNodes)
 	}
 
-	switch data := s.record.Data; {
-	case s.ownerOf(h) == "" || len(data) == 0:
+	switch data := s.data; {
+	case h.Owner == "" || len(data) == 0:
 	case withData:
 		row("data", "%s", quoteIfNeeded(string(data)))
 	default:
@@ -138,7 +163,7 @@ func describeExpiry(h admin.Holder) string {
 		return fmt.Sprintf("in %v, or when it is released (revoked)", remaining)
 	case h.Released:
 		return fmt.Sprintf("in %v (minimum hold time)", remaining)
-	case isOwned(h):
+	case h.Owner != "":
 		return fmt.Sprintf("in %v, unless it is renewed", remaining)
 	default:
 		return fmt.Sprintf("in %v, unless it is extended", remaining)

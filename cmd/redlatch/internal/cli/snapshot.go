@@ -8,21 +8,14 @@ import (
 	"github.com/redlatch/redlatch"
 	"github.com/redlatch/redlatch/admin"
 	"github.com/redlatch/redlatch/cmd/redlatch/internal/scan"
-	"github.com/redlatch/redlatch/internal/ids"
-	"github.com/redlatch/redlatch/owned"
 )
 
 // A snapshot is the state of a lock at one time.
 type snapshot struct {
 	*admin.State
 	lock     redlatch.Locker
-	numNodes int          // how many nodes the lock uses, whether they replied or not
-	record   owned.Record // zero unless it is held as an owned lock
-}
-
-func isOwned(h admin.Holder) bool {
-	parts, _ := ids.Parse(h.ID)
-	return parts.Mode == "owned"
+	numNodes int    // how many nodes the lock uses, whether they replied or not
+	data     []byte // of an owned lock; only show reads it
 }
 
 // holders returns the holders that keep others out, without the leftovers on a minority of the nodes.
@@ -68,13 +61,13 @@ func (s *snapshot) status() string {
 func (s *snapshot) mutexStatus(holders []admin.Holder) string {
 	switch h := holders[0]; {
 	case h.Shared:
-		return fmt.Sprintf("held by %s: %s", plural(len(holders), "reader"), s.listHolders(holders))
+		return fmt.Sprintf("held by %s: %s", plural(len(holders), "reader"), listHolders(holders))
 	case h.Revoked:
-		return fmt.Sprintf("revoked from %s, but not free yet", s.nameOf(h))
+		return fmt.Sprintf("revoked from %s, but not free yet", nameOf(h))
 	case h.Released:
-		return fmt.Sprintf("released by %s, but locked for its minimum hold time", s.nameOf(h))
+		return fmt.Sprintf("released by %s, but locked for its minimum hold time", nameOf(h))
 	default:
-		return "held by " + s.nameOf(h)
+		return "held by " + nameOf(h)
 	}
 }
 
@@ -84,17 +77,17 @@ func (s *snapshot) semaphoreStatus(holders []admin.Holder) string {
 		inUse += h.Permits
 	}
 	if s.Limit == 0 { // only other libraries use it
-		return fmt.Sprintf("using %s: %s", plural(inUse, "permit"), s.listHolders(holders))
+		return fmt.Sprintf("using %s: %s", plural(inUse, "permit"), listHolders(holders))
 	}
-	return fmt.Sprintf("using %d of %s: %s", inUse, plural(s.Limit, "permit"), s.listHolders(holders))
+	return fmt.Sprintf("using %d of %s: %s", inUse, plural(s.Limit, "permit"), listHolders(holders))
 }
 
-func (s *snapshot) listHolders(holders []admin.Holder) string {
+func listHolders(holders []admin.Holder) string {
 	const maxListed = 3
 
 	var names []string
 	for _, h := range holders {
-		switch name := s.nameOf(h); {
+		switch name := nameOf(h); {
 		case h.Revoked:
 			names = append(names, name+" (revoked)")
 		case h.Released:
@@ -111,18 +104,20 @@ func (s *snapshot) listHolders(holders []admin.Holder) string {
 	return strings.Join(names, ", ")
 }
 
-// ownerOf returns the owner of h, or "" if h is not an owned lock.
-func (s *snapshot) ownerOf(h admin.Holder) string {
-	if h.HasQuorum && isOwned(h) {
-		return s.record.Owner
+// owner returns the owner that holds the lock, or "".
+func (s *snapshot) owner() string {
+	for _, h := range s.holders() {
+		if h.Owner != "" {
+			return h.Owner
+		}
 	}
 	return ""
 }
 
-func (s *snapshot) nameOf(h admin.Holder) string {
-	switch owner := s.ownerOf(h); {
-	case owner != "":
-		return fmt.Sprintf("owner %q", owner)
+func nameOf(h admin.Holder) string {
+	switch {
+	case h.Owner != "":
+		return fmt.Sprintf("owner %q", h.Owner)
 	case h.Foreign:
 		return "another library"
 	default:
@@ -144,13 +139,13 @@ func (s *snapshot) jsonValue(withData bool) any {
 		Status string `json:"status"`
 		Owner  string `json:"owner,omitzero"`
 		Data   string `json:"data,omitzero"`
-	}{State: *s.State, Status: s.status(), Owner: s.record.Owner}
+	}{State: *s.State, Status: s.status(), Owner: s.owner()}
 
 	// Empty lists are easier for scripts than null.
 	value.Holders = append([]admin.Holder{}, s.Holders...)
 	value.Waiters = append([]admin.Waiter{}, s.Waiters...)
 	if withData {
-		value.Data = string(s.record.Data)
+		value.Data = string(s.data)
 	}
 	return value
 }
