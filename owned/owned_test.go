@@ -340,3 +340,37 @@ func TestDistantNodeGetsEveryWriteOfABurst(t *testing.T) {
 		})
 	}
 }
+
+// Without pipelines, each step of the set takes many round trips.
+func TestLargestSetReachesADistantNodeAndIsReleasedWithAnEndedContext(t *testing.T) {
+	for _, count := range []int{1, 3} {
+		fake.Subtest(t, fmt.Sprint(count, " nodes"), func(t *testing.T) {
+			var scripters []core.Scripter
+			nodes := fake.NewNodes(count)
+			for _, node := range nodes {
+				node.On("read", heldByAlice)
+				scripters = append(scripters, node.Basic())
+			}
+			distant := nodes[count-1]
+			for script, reply := range map[string]fake.Handler{
+				"acquire": fake.Grant(fake.Token), "commit": fake.OK, "read": heldByAlice, "remove": fake.OK,
+			} {
+				distant.On(script, fake.After(60*ms, reply))
+			}
+
+			eng := fake.NewEngine(t, nil, scripters...)
+			var locks []*owned.Lock
+			for i := range owned.MaxSetSize {
+				locks = append(locks, owned.New(eng, fmt.Sprint(i)))
+			}
+			_, err := owned.All(locks...).TryAcquire(t.Context(), "alice", time.Minute, nil)
+			want.NoError(t, err)
+			want.NoError(t, owned.All(locks...).Release(fake.Timeout(t, 0), "alice"))
+
+			synctest.Sleep(time.Minute)
+			for _, script := range []string{"acquire", "commit", "remove"} {
+				want.Equal(t, "calls of "+script, distant.Count(script), owned.MaxSetSize)
+			}
+		})
+	}
+}

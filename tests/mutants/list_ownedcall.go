@@ -97,7 +97,7 @@ var ownedCallMutants = []mutant{
 		file: "core/engine/leaseless.go",
 		from: "grace*time.Duration(setSize)",
 		to:   "grace",
-		test: "tests/virtual/TestLargestOwnedSetReachesADistantNodeAndIsReleasedWithAnEndedContext",
+		test: "owned/TestLargestSetReachesADistantNodeAndIsReleasedWithAnEndedContext",
 	},
 	{
 		rule: "It does not for a node that has another holder.",
@@ -111,7 +111,7 @@ var ownedCallMutants = []mutant{
 		file: "owned/release.go",
 		from: " * time.Duration(setSize)",
 		to:   "",
-		test: "tests/virtual/TestLargestOwnedSetReachesADistantNodeAndIsReleasedWithAnEndedContext",
+		test: "owned/TestLargestSetReachesADistantNodeAndIsReleasedWithAnEndedContext",
 	},
 	{
 		rule: "A revoked lock is reported as such.",

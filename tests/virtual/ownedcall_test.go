@@ -6,7 +6,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -135,7 +134,7 @@ func TestDoubledRequestIsNotToldThatItHoldsAPartOfASet(t *testing.T) {
 func TestSetThatIsAcquiredDuringACallIsNotTakenForAPart(t *testing.T) {
 	runOn1And3(t, func(w *world) {
 		lease := w.lock(w.newProcess().Mutex("a"))
-		p := w.newProcess()
+		p := w.newProcessOn(basicAdapter, redlatch.Options{}) // so that only the read is delayed
 		p.inject("read", once, delayRequest(100*ms))
 		call := w.inBackground(func() error { return errorOf(p.ownedSet("ab").TryAcquire(w.ctx, "alice", time.Minute, nil)) })
 
@@ -214,31 +213,6 @@ func (p *process) largeSet(size int) *owned.Set {
 		locks = append(locks, p.OwnedLock(name))
 	}
 	return owned.All(locks...)
-}
-
-func (n *node) countOwners() int {
-	return len(slices.DeleteFunc(n.Keys(), func(key string) bool { return !strings.HasSuffix(key, ":owner") }))
-}
-
-// Without pipelines, each step of the set takes many round trips.
-func TestLargestOwnedSetReachesADistantNodeAndIsReleasedWithAnEndedContext(t *testing.T) {
-	for _, nodes := range []int{1, 3} {
-		runNamed(t, fmt.Sprint(nodes, " nodes"), nodes, func(w *world) {
-			p, distant := w.newProcessOn(basicAdapter, redlatch.Options{}), w.nodes[nodes-1]
-			p.conns[distant.Index].setRoundTrip(60 * ms)
-			w.wantFree(p.mutex()) // so that the round trip is known
-			time.Sleep(time.Second)
-
-			set := p.largeSet(owned.MaxSetSize)
-			w.mustSucceed(errorOf(set.TryAcquire(w.ctx, "alice", time.Minute, nil)))
-			time.Sleep(time.Second)
-			wantEqual(w, "locks on the distant node", distant.countOwners(), owned.MaxSetSize)
-
-			w.wantNoError(set.Release(w.canceled(), "alice"))
-			time.Sleep(time.Second)
-			wantEqual(w, "locks that are left", distant.countOwners(), 0)
-		})
-	}
 }
 
 // One node still has an earlier holder, and keeps saying so.
