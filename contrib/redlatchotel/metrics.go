@@ -16,9 +16,9 @@ import (
 type metrics struct {
 	activity *activity
 
-	acquireDuration, holdDuration, headroom metric.Float64Histogram
-	oldestLease, longestStall               metric.Float64ObservableGauge
-	waiting, held, nodesDown                metric.Int64UpDownCounter
+	acquireDuration, holdDuration, ownedDuration, headroom metric.Float64Histogram
+	oldestLease, longestStall                              metric.Float64ObservableGauge
+	waiting, held, nodesDown                               metric.Int64UpDownCounter
 
 	lost, releaseFailures, extensionFailures, dropped metric.Int64Counter
 }
@@ -32,6 +32,9 @@ func newMetrics(meter metric.Meter) (*metrics, error) {
 			"Duration of calls of Lock and TryLock", durationBuckets(100*time.Microsecond, 2*time.Minute)),
 		holdDuration: b.histogram("lock.client.hold.duration", "s",
 			"Time for which leases were held", durationBuckets(time.Millisecond, 2*time.Hour)),
+		ownedDuration: b.histogram("lock.client.owned.duration", "s",
+			"Duration of calls that acquire, renew or release owned locks",
+			durationBuckets(100*time.Microsecond, 2*time.Minute)),
 		headroom: b.histogram("lock.client.extension.headroom", "1",
 			"Share of a lease's validity that was left when it was extended", fractionBuckets()),
 
@@ -77,6 +80,8 @@ func (m *metrics) observe(e observe.Event, g group) {
 		}
 	case observe.Released, observe.Lost:
 		m.recordLeaseEnd(ctx, e, g)
+	case observe.OwnedCall:
+		m.ownedDuration.Record(ctx, e.Took.Seconds(), g.option(operationAttribute(e), outcomeAttribute(e)))
 	case observe.ExtensionFailed:
 		m.extensionFailures.Add(ctx, 1, nodeOption(e.Node, e.Addr))
 	case observe.NodeDown:
