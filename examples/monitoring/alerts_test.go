@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/redlatch/redlatch"
+	"github.com/redlatch/redlatch/admin"
 	"github.com/redlatch/redlatch/election"
 )
 
@@ -183,6 +184,27 @@ var incidents = []struct {
 		want: []alert{{"RedlatchLeaseLost", "", "", time.Minute}},
 	},
 	{
+		name: "the release of an owned lock fails",
+		start: func(s *service) {
+			lock := s.own("order/9")
+			s.failNodes(5*time.Second, 1, 2)
+			lock.Release(s.ctx, "cart")
+		},
+		want: []alert{{"RedlatchOwnedCallFailed", "", "order", time.Minute}},
+	},
+	{
+		name: "an operator revokes an owned lock",
+		start: func(s *service) {
+			lock := s.own("order/9")
+			state, err := admin.Inspect(s.ctx, lock)
+			if err != nil || admin.Revoke(s.ctx, lock, state.Holders[0].ID) != nil {
+				s.t.Error("the lock was not revoked")
+			}
+			s.renew(lock, redlatch.ErrRevoked)
+			lock.Release(s.ctx, "cart")
+		},
+	},
+	{
 		name:     "a lease is never released",
 		duration: 62 * time.Minute,
 		start:    func(s *service) { s.startHolding(s.mutex(0, "order/9"), 62*time.Minute) },
@@ -230,6 +252,29 @@ func TestAlertsMatchIncidents(t *testing.T) {
 			record(t, end, incident.start).verify(t, promtool, checks...)
 		})
 	}
+}
+
+func TestEachMissingOwnedLockFiresTheAlertOnce(t *testing.T) {
+	promtool := findProgram(t, "promtool")
+	t.Parallel()
+	const gap, second = 4 * time.Minute, 21 * time.Minute
+
+	recorded := record(t, second+time.Minute, func(s *service) {
+		s.renewMissingLock()
+		time.AfterFunc(second, s.renewMissingLock)
+	})
+	for _, values := range recorded {
+		if scrape := int((warmUp + gap) / scrapeInterval); scrape < len(values) {
+			values[scrape] = "stale" // the scrape fails
+		}
+	}
+
+	const alert = `ALERTS{alertname="RedlatchOwnedCallFailed", alertstate="firing"}`
+	firing := map[string]float64{"{}": 1}
+	recorded.verify(t, promtool,
+		check{at: time.Minute, query: "group(" + alert + ")", want: firing},
+		check{at: second - time.Minute, query: "count_over_time(" + alert + "[4m])"},
+		check{at: second + time.Minute, query: "group(" + alert + ")", want: firing})
 }
 
 func readFile(t *testing.T, path string) string {

@@ -37,6 +37,7 @@ func TestPanelsShowWhatHappened(t *testing.T) {
 	recorded := record(t, trouble, func(s *service) {
 		s.startHolding(s.mutex(0, "order/9"), time.Hour)
 		s.startHolding(s.mutex(1, "order/9"), orderTime)
+		s.every(10*time.Second, func() { s.replicas[0].locks.OwnedLock("order/gone").Renew(s.ctx, "cart", time.Minute) })
 
 		time.Sleep(healthy + 2*time.Second)
 		for _, node := range s.nodes {
@@ -69,6 +70,8 @@ func TestPanelsShowWhatHappened(t *testing.T) {
 		{healthy, "Oldest lease", 0, "lock_name", "order", 179, 181},
 		{healthy, "Longest stall", 0, "lock_name", "order", 179, 181},
 		{healthy, "Extension headroom", 0, "lock_name", "leader", 0.64, 0.68},
+		{healthy, "Calls on owned locks", 0, "lock_operation", "renew", 0.09, 0.11},
+		{healthy, "Calls on owned locks", 0, "lock_outcome", "missing", 0.09, 0.11},
 
 		{trouble, "Extension headroom", 0, "lock_name", "leader", 0.1, 0.2},
 		{trouble, "Failed calls", 0, "lock_outcome", "outage", 0.05, 5},

@@ -34,6 +34,10 @@ func TestPrometheusServerNoticesFailedNode(t *testing.T) {
 		t.Errorf("the healthy service has %d alerts (error: %v)", results, err)
 	}
 
+	s.renewMissingLock()
+	awaitResult(t, addr, `ALERTS{alertname="RedlatchOwnedCallFailed", alertstate="firing"}`)
+	awaitResult(t, addr, panelQueries(t)["Calls on owned locks"][0])
+
 	s.nodes[0].Fail(nil)
 	defer s.nodes[0].Recover()
 	awaitResult(t, addr, `ALERTS{alertname="RedlatchSemaphoreNodeDown"}`) // it is pending, and would fire in a minute
