@@ -54,6 +54,30 @@ func (r *keyRecorder) Value(key any) any {
 	return nil
 }
 
+// A cachedParent is the parent of a context that ends with a lease. Canceling a context calls its parent's Done, and
+// looks up the canceler. A lease ends with mutexes held, under which the application's methods could deadlock, so a
+// cachedParent has both results ready.
+type cachedParent struct {
+	context.Context
+	done     <-chan struct{}
+	canceler context.Context // may be nil
+}
+
+func newCachedParent(ctx context.Context) cachedParent {
+	canceler, _ := ctx.Value(cancelerKey).(context.Context)
+	return cachedParent{ctx, ctx.Done(), canceler}
+}
+
+func (p cachedParent) Done() <-chan struct{} { return p.done }
+func (p cachedParent) String() string        { return fmt.Sprint(p.Context) }
+
+func (p cachedParent) Value(key any) any {
+	if key == cancelerKey {
+		return p.canceler
+	}
+	return p.Context.Value(key)
+}
+
 // An endingKey identifies the contexts that end together, and whose children package context ends in the same way.
 type endingKey struct {
 	done          <-chan struct{}
@@ -68,10 +92,8 @@ type ending struct {
 
 // A sharedParent stands for all the contexts that have one endingKey. It has none of their values.
 type sharedParent struct {
-	context.Context // one of them
-
-	canceler        context.Context // of that one; may be nil
-	cancelersDiffer atomic.Bool     // no cause is right for all of them, so their Err serves as the cause
+	cachedParent                // one of them
+	cancelersDiffer atomic.Bool // no cause is right for all of them, so their Err serves as the cause
 }
 
 func (p *sharedParent) Value(key any) any {
@@ -83,8 +105,8 @@ func (p *sharedParent) Value(key any) any {
 
 // endingFor returns a context that ends when ctx or the lease does. Its values and deadline are meaningless.
 func (l *Lease) endingFor(ctx context.Context) context.Context {
-	done := ctx.Done()
-	if done == nil {
+	parent := newCachedParent(ctx)
+	if parent.done == nil {
 		return l.ctx
 	}
 	if ctx.Err() != nil { // unrelated contexts can share a closed channel
@@ -93,17 +115,17 @@ func (l *Lease) endingFor(ctx context.Context) context.Context {
 		return ended
 	}
 
-	canceler, _ := ctx.Value(cancelerKey).(context.Context)
-	key := endingKey{done: done, isSynchronous: canceler != nil && canceler.Done() == done}
+	canceler := parent.canceler
+	key := endingKey{done: parent.done, isSynchronous: canceler != nil && canceler.Done() == parent.done}
 	if key.isSynchronous {
-		ctx = canceler // it lacks the values that only this call has
+		parent.Context = canceler // it lacks the values that only this call has
 	}
 
 	l.mu.Lock()
-	defer l.mu.Unlock()
 	e, exists := l.endings[key]
+	l.mu.Unlock()
 	if !exists {
-		e = l.addEndingLocked(key, &sharedParent{Context: ctx, canceler: canceler})
+		e = l.addEnding(key, &sharedParent{cachedParent: parent})
 	}
 	if canceler != e.parent.canceler {
 		e.parent.cancelersDiffer.Store(true)
@@ -111,8 +133,12 @@ func (l *Lease) endingFor(ctx context.Context) context.Context {
 	return e.Context
 }
 
-func (l *Lease) addEndingLocked(key endingKey, parent *sharedParent) ending {
-	ctx, cancel := context.WithCancelCause(parent)
+// addEnding returns a new ending for key. Concurrent calls may each add one; later calls then share the last.
+func (l *Lease) addEnding(key endingKey, parent *sharedParent) ending {
+	ctx, cancel := context.WithCancelCause(parent) // this calls the application's Err if its context has just ended
+
+	l.mu.Lock()
+	defer l.mu.Unlock()
 	unregister := l.onEndLocked(cancel)
 	if l.endings == nil {
 		l.endings = map[endingKey]ending{}

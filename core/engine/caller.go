@@ -15,6 +15,7 @@ type caller struct {
 	resource *Resource
 	ctx      context.Context
 	start    time.Time
+	lease    *lockLease // created by prepareLease, and started when the call gets the lock
 
 	queuedCaller                // not used by TryLock
 	leaseless    *leaselessCall // nil unless the call is Acquire

@@ -86,6 +86,9 @@ func (r *Resource) wait(c *caller) (*core.Lease, error) {
 		return r.readAgain(c, own[0])
 	}
 
+	if r.spec.Exclusive {
+		c.prepareLease() // a cohort passes the lock on with its mutex held
+	}
 	q, err := r.engine.queues.join(c)
 	if err != nil {
 		return nil, err
