@@ -50,9 +50,10 @@ func (s *spans) recordCall(e observe.Event, g group) {
 	switch {
 	case e.Kind == observe.Acquired:
 		span.SetAttributes(attribute.Int64("lock.token", e.Token))
+		call := span.SpanContext()
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		s.calls[leaseOf(e)] = span.SpanContext()
+		s.calls[leaseOf(e)] = call
 	case e.Reason != observe.Contended: // a busy lock is an ordinary result
 		markFailed(span, e, string(e.Reason))
 	}

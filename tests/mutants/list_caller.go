@@ -113,7 +113,7 @@ var callerMutants = []mutant{
 		rule: "An old refusal does not hide an outage.",
 		file: "core/engine/localqueue.go",
 		from: "case errors.Is(reason, core.ErrNotAcquired):",
-		to:   "case false:",
+		to:   "case false && errors.Is(reason, core.ErrNotAcquired):",
 		test: "tests/virtual/TestOutageOnABusyLockIsNotContention",
 	},
 	{
