@@ -4,11 +4,13 @@ import (
 	"context"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/redlatch/redlatch/core"
 	"github.com/redlatch/redlatch/internal/testkit/fake"
 	"github.com/redlatch/redlatch/internal/testkit/want"
+	"github.com/redlatch/redlatch/redlock"
 )
 
 // An application's method may wait for another goroutine that uses a lease. In these tests, the methods use the lease
@@ -87,5 +89,38 @@ func TestContextMayUseTheLeaseDuringOtherCalls(t *testing.T) {
 		}
 		want.Equal(t, "the token in the cohort", last.Lease(t).Token(), 4)
 		want.Equal(t, "releases on the node", node.Count("release"), 1)
+	})
+}
+
+// A reentrantError is an error of an application's dialer or hook, which calls reenter in each of its methods.
+type reentrantError struct{ reenter func() }
+
+func (e *reentrantError) Error() string { e.reenter(); return "no route" }
+func (e *reentrantError) Unwrap() error { e.reenter(); return nil }
+
+func TestErrorOfTheClientMayUseTheLocks(t *testing.T) {
+	runWithWatchdog(t, "an outage", func(t *testing.T) {
+		node := fake.NewNode()
+		eng := fake.NewEngine(t, nil, node)
+		released, lost := fake.Lock(t, redlock.NewMutex(eng, "released")), fake.Lock(t, redlock.NewMutex(eng, "lost"))
+		node.On("acquire", fake.Queue(1))
+		wanted := redlock.NewMutex(eng, "wanted")
+		fake.Go(t.Context(), wanted.Lock) // it keeps waiting, so its queue keeps the error
+
+		outage := &reentrantError{func() {
+			released.Lost()
+			lost.Lost()
+			eng.AwaitQueueMutexes()
+		}}
+		for _, script := range []string{"acquire", "extend", "release"} {
+			node.On(script, fake.Reply(outage))
+		}
+		synctest.Sleep(time.Second)
+
+		want.ErrorIs(t, fake.Go(t.Context(), wanted.Lock).Err(), outage)
+		want.ErrorIs(t, released.Confirm(t.Context()), outage)
+		want.ErrorIs(t, released.Release(t.Context()), outage)
+		awaitEnd(t, lost)
+		want.ErrorIs(t, cause(lost), outage)
 	})
 }

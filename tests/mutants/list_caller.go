@@ -455,7 +455,7 @@ var callerMutants = []mutant{
 	{
 		rule: "A timeout does not hide why a batch failed.",
 		file: "core/internal/transport/batch.go",
-		from: "b.lastFailure == nil || !wrapsContextError(err)",
+		from: "b.lastFailure == nil || !isContextError",
 		to:   "true",
 		test: "core/internal/transport/TestTimeoutDoesNotHideARefusedConnection",
 	},

@@ -326,4 +326,25 @@ var leaseMutants = []mutant{
 		to:   "case ctx.Err() == nil && isMissing:",
 		test: "core/engine/TestContextMayUseTheLeaseDuringOtherCalls",
 	},
+	{
+		rule: "A client's error is examined without the mutex of the local queues.",
+		file: "core/engine/delegate.go",
+		from: "case !isBrief:",
+		to:   "case !isBrief && !isBriefDelay(reason):",
+		test: "core/engine/TestErrorOfTheClientMayUseTheLocks",
+	},
+	{
+		rule: "A client's error is examined without the mutex of a node's queue.",
+		file: "core/internal/transport/batch.go",
+		from: "if !isBroken {",
+		to:   "if !isBroken && !failure.BrokenConnection(err) {",
+		test: "core/engine/TestErrorOfTheClientMayUseTheLocks",
+	},
+	{
+		rule: "A lease that ends quotes a client's error without calling it.",
+		file: "core/internal/transport/health.go",
+		from: "failure.WithMessage(err, err.Error())",
+		to:   "err",
+		test: "core/engine/TestErrorOfTheClientMayUseTheLocks",
+	},
 }
