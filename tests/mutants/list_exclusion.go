@@ -330,8 +330,8 @@ var exclusionMutants = []mutant{
 	{
 		rule: "A reader-writer lock is refused while its name is held as a mutex.",
 		file: "redlock/lua/rwmutex.lua",
-		from: "mutexStateKey) == 2",
-		to:   "mutexStateKey) == 3",
+		from: "mutexStateKey) < 2",
+		to:   "mutexStateKey) < 3",
 		test: "tests/virtual/TestMutexesAndReaderWriterLocksCannotShareAName",
 	},
 	{
@@ -344,8 +344,8 @@ var exclusionMutants = []mutant{
 	{
 		rule: "One of a mutex's keys alone does not refuse a reader-writer lock.",
 		file: "redlock/lua/rwmutex.lua",
-		from: "mutexStateKey) == 2",
-		to:   "mutexStateKey) > 0",
+		from: "mutexStateKey) < 2",
+		to:   "mutexStateKey) < 1",
 		test: "tests/virtual/TestLeftoversOfTheOtherKindRefuseNoLock",
 	},
 	{
@@ -354,5 +354,33 @@ var exclusionMutants = []mutant{
 		from: "append(acquire, extra)",
 		to:   "append(own, extra)",
 		test: "tests/virtual/TestOwnedLocksAndReaderWriterLocksCannotShareAName",
+	},
+	{
+		rule: "A mutex refuses a reader-writer lock whatever prefixes its ID has.",
+		file: "redlock/lua/rwmutex.lua",
+		from: "'^[a-z:]*:'",
+		to:   "'^:?[a-z]*:'",
+		test: "tests/virtual/TestMutexRefusesAReaderInEveryState",
+	},
+	{
+		rule: "A value that is no ID does not pass for a mutex.",
+		file: "redlock/lua/rwmutex.lua",
+		from: "value and isID(value)",
+		to:   "value",
+		test: "tests/virtual/TestKeyOfAReleasedMutexRefusesNoReader",
+	},
+	{
+		rule: "A value without a TTL does not pass for a mutex.",
+		file: "redlock/lua/rwmutex.lua",
+		from: "mutexKey) == -1",
+		to:   "mutexKey) == -2",
+		test: "tests/virtual/TestKeyOfAReleasedMutexRefusesNoReader",
+	},
+	{
+		rule: "A semaphore does not pass for a mutex.",
+		file: "redlock/lua/rwmutex.lua",
+		from: "not string.find(value.err, 'WRONGTYPE')",
+		to:   "true",
+		test: "tests/virtual/TestKeyOfAReleasedMutexRefusesNoReader",
 	},
 }
