@@ -129,6 +129,20 @@ func TestMySQLRefusesANameThatItsColumnCannotHold(t *testing.T) {
 	want.Equal(t, "statements", len(s.statements), 0)
 }
 
+// bun's driver would alter these names, so that two locks could share a row.
+func TestPostgresRefusesANameThatItsColumnCannotHold(t *testing.T) {
+	for _, present := range []string{"Postgres", "Pgx"} {
+		want.NoError(t, newServer().present(t, functions[present], "fences", fence.Token("é\ufffd", 7)))
+
+		for _, name := range []string{"user:\xff", "user:\x00"} {
+			s := newServer()
+			want.ErrorIs(t, s.present(t, functions[present], "fences", fence.All(holder, fence.Token(name, 7))),
+				redlatch.ErrInvalid)
+			want.Equal(t, "statements", len(s.statements), 0)
+		}
+	}
+}
+
 func TestMembersArePresentedInTheOrderOfTheirNames(t *testing.T) {
 	a, b, c := lockMutex(t, "a", 3), lockMutex(t, "b", 1), lockMutex(t, "c", 2)
 	all := core.JoinLeases(t.Context(), core.JoinLeases(t.Context(), c), core.JoinLeases(t.Context(), a, b))

@@ -5,6 +5,9 @@ import (
 	"fmt"
 	"strconv"
 	"strings"
+	"unicode/utf8"
+
+	"github.com/redlatch/redlatch/core"
 )
 
 const (
@@ -34,8 +37,8 @@ const (
 // name is not valid. That name may have a schema, as in "app.fences", but no quotes. At REPEATABLE READ and above, the
 // error can also be SQLSTATE 40001; then start the transaction again, under the same lease.
 //
-// PostgreSQL refuses a lock's name that has a NUL byte or invalid UTF-8, or more than about 2,700 bytes after
-// compression. The error is then the server's.
+// A lock's name that has a NUL byte or invalid UTF-8 gets redlatch.ErrInvalid too. The server refuses one that has more
+// than about 2,700 bytes after compression.
 //
 // All holders of a lock must use one table, so give the schema if their search_path can differ.
 //
@@ -86,6 +89,12 @@ func presentToPostgres(exec execFunc, table string, holder Holder) error {
 	batches, err := checkArguments(table, holder)
 	if err != nil {
 		return err
+	}
+	for _, lock := range batches[0] {
+		// The server would refuse these, but bun's driver alters them first, so that two locks could share a row.
+		if !utf8.ValidString(lock.name) || strings.Contains(lock.name, "\x00") {
+			return lock.wrap(fmt.Errorf("%w: the name has a NUL byte or invalid UTF-8", core.ErrInvalid))
+		}
 	}
 
 	for _, locks := range batches {

@@ -121,4 +121,18 @@ var fenceMutants = []mutant{
 		to:   "if false {",
 		test: "fence/TestInvalidHolderIsRefusedBeforeAnyStatement",
 	},
+	{
+		rule: "PostgreSQL gets no name with invalid UTF-8.",
+		file: "fence/postgres.go",
+		from: "!utf8.ValidString(lock.name)",
+		to:   `!utf8.ValidString("")`,
+		test: "fence/TestPostgresRefusesANameThatItsColumnCannotHold",
+	},
+	{
+		rule: "PostgreSQL gets no name with a NUL byte.",
+		file: "fence/postgres.go",
+		from: `strings.Contains(lock.name, "\x00")`,
+		to:   "false",
+		test: "fence/TestPostgresRefusesANameThatItsColumnCannotHold",
+	},
 }
