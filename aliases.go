@@ -89,8 +89,8 @@ type LockOptions = core.LockOptions
 // another client, see [core.Scripter].
 type Scripter = core.Scripter
 
-// A NodeError is the failure of one node, as opposed to contention. Find it with [errors.As]. Its fields Node, Addr
-// and Err say which node failed and how, and [core.NodeError.Temporary] says whether waiting can help.
+// A NodeError is the failure of one node, as opposed to contention. Find it with [errors.AsType]. Its fields Node,
+// Addr and Err say which node failed and how, and [core.NodeError.Temporary] says whether waiting can help.
 type NodeError = core.NodeError
 
 // Test for these errors with [errors.Is]. Package core describes them in full.

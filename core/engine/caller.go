@@ -70,8 +70,7 @@ func (c *caller) emitOutcome(e observe.Event) bool {
 }
 
 func reasonFor(err error) observe.Reason {
-	var nodeErr *core.NodeError
-	switch {
+	switch _, isNodeError := errors.AsType[*core.NodeError](err); {
 	case errors.Is(err, core.ErrNotAcquired):
 		return observe.Contended
 	case errors.Is(err, core.ErrInvalid):
@@ -80,7 +79,7 @@ func reasonFor(err error) observe.Reason {
 		return observe.Closed
 	case errors.Is(err, core.ErrDeadlock):
 		return observe.Deadlock
-	case errors.As(err, &nodeErr):
+	case isNodeError:
 		return observe.Outage
 	default:
 		return observe.Canceled

@@ -27,9 +27,7 @@ func seatSet(locks *redlatch.Provider, seats []string) *owned.Set {
 func HoldSeats(ctx context.Context, locks *redlatch.Provider, cartID string, seats []string) error {
 	set := seatSet(locks, seats)
 	_, err := set.TryAcquire(ctx, cartID, holdTime, nil)
-
-	var held *owned.HeldError
-	if errors.As(err, &held) && held.SameOwner { // this request is being retried
+	if held, ok := errors.AsType[*owned.HeldError](err); ok && held.SameOwner { // this request is being retried
 		_, err = set.Renew(ctx, cartID, holdTime)
 	}
 	return err

@@ -43,11 +43,12 @@ func readPackage(t *testing.T, dir string) (source string) {
 	return source
 }
 
+var goBlock = regexp.MustCompile("(?s)```go\n(.*?)```")
+
 // goBlocks returns the blocks of Go code in a document.
 func goBlocks(t *testing.T, document string) (blocks []string) {
 	t.Helper()
-	fenced := regexp.MustCompile("(?s)```go\n(.*?)```")
-	for _, match := range fenced.FindAllStringSubmatch(readFile(t, repoRoot, document), -1) {
+	for _, match := range goBlock.FindAllStringSubmatch(readFile(t, repoRoot, document), -1) {
 		blocks = append(blocks, match[1])
 	}
 	if len(blocks) == 0 {
@@ -84,7 +85,8 @@ func TestDocumentsQuoteCompiledCode(t *testing.T) {
 func TestLinksHaveTargets(t *testing.T) {
 	relativeLink := regexp.MustCompile(`\]\(([^)#:]*)(?:#([^)]*))?\)`)
 	for _, document := range slices.Concat(glob(t, "*.md"), glob(t, "*/*.md"), glob(t, "tests/*/*.md")) {
-		for _, match := range relativeLink.FindAllStringSubmatch(readFile(t, document), -1) {
+		prose := goBlock.ReplaceAllString(readFile(t, document), "") // a generic call looks like a link
+		for _, match := range relativeLink.FindAllStringSubmatch(prose, -1) {
 			target, anchor := document, match[2]
 			if match[1] != "" {
 				target = filepath.Join(filepath.Dir(document), match[1])

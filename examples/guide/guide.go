@@ -87,9 +87,7 @@ func beginDeployment(ctx context.Context, locks *redlatch.Provider, runID, commi
 	defer cancel()
 	lock := locks.OwnedLock("deploy/prod")
 	_, err := lock.Acquire(ctx, runID, time.Hour, []byte(commit))
-
-	var held *owned.HeldError
-	if errors.As(err, &held) && held.SameOwner { // this step is being retried
+	if held, ok := errors.AsType[*owned.HeldError](err); ok && held.SameOwner { // this step is being retried
 		_, err = lock.Renew(ctx, runID, time.Hour)
 	}
 	return err

@@ -65,9 +65,8 @@ func stateKey(r *http.Request) string { return "terraform:state:" + r.PathValue(
 // lock uses the ID that Terraform chose as the owner, and stores the whole request to show to other runs.
 func (b *backend) lock(r *http.Request, body []byte) ([]byte, error) {
 	record, err := b.stateLock(r).TryAcquire(r.Context(), lockID(body), lockTTL, body)
-
-	var held *owned.HeldError
-	if errors.As(err, &held) && held.SameOwner { // Terraform is repeating a request whose response was lost
+	if held, ok := errors.AsType[*owned.HeldError](err); ok && held.SameOwner {
+		// Terraform is repeating a request whose response was lost.
 		record, err = held.Holder, nil
 	}
 	if err != nil {
@@ -140,11 +139,10 @@ func (h handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 	body, err = h(r, body)
 
-	var held *owned.HeldError
-	switch {
+	switch held, isHeld := errors.AsType[*owned.HeldError](err); {
 	case err == nil:
 		_, _ = w.Write(body)
-	case errors.As(err, &held):
+	case isHeld:
 		w.WriteHeader(http.StatusLocked)
 		_, _ = w.Write(held.Holder.Data)
 	case errors.Is(err, owned.ErrNotLocked):

@@ -31,9 +31,9 @@ func command(name, script string, keys, args []string) []string {
 }
 
 func translate(err error) error {
-	var reply ReplyError // the client's type for error replies, which it may have wrapped
+	reply, isReply := errors.AsType[ReplyError](err) // the client's type for error replies, which it may have wrapped
 	switch {
-	case errors.As(err, &reply) && strings.HasPrefix(reply.Error(), "NOSCRIPT "):
+	case isReply && strings.HasPrefix(reply.Error(), "NOSCRIPT "):
 		return fmt.Errorf("%w: %w", core.ErrNoScript, err)
 	case errors.Is(err, ErrClientClosed):
 		return fmt.Errorf("%w: %w", core.ErrClosed, err)
