@@ -35,8 +35,8 @@ func Hex() string {
 	var bits [HexLength / 2]byte
 	if s := replacement.Load(); s != nil {
 		bits = (*s).Bits()
-	} else if _, err := cryptorand.Read(bits[:]); err != nil {
-		panic("redlatch: the system's random number generator failed: " + err.Error())
+	} else {
+		_, _ = cryptorand.Read(bits[:]) // it never returns an error
 	}
 	return hex.EncodeToString(bits[:])
 }
