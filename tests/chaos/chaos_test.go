@@ -17,9 +17,9 @@ import (
 	"github.com/redis/go-redis/v9/logging"
 
 	"github.com/redlatch/redlatch/conformance/redistest"
+	"github.com/redlatch/redlatch/internal/testkit/leaktest"
 	"github.com/redlatch/redlatch/internal/testkit/testenv"
 	"github.com/redlatch/redlatch/tests/checker"
-	"github.com/redlatch/redlatch/tests/leaks"
 	"github.com/redlatch/redlatch/tests/workload"
 )
 
@@ -41,7 +41,7 @@ func TestMain(m *testing.M) {
 	encodedTask, isWorker := os.LookupEnv(taskVariable)
 	if !isWorker {
 		testenv.ChooseServers()
-		os.Exit(leaks.Check(m.Run()))
+		os.Exit(leaktest.Check(m.Run(), "net/http.(*persistConn)")) // idle connections to the container engine
 	}
 
 	var t task
@@ -55,9 +55,10 @@ func TestMain(m *testing.M) {
 	}
 
 	if t.FailsOver {
-		os.Exit(leaks.Check(0, leaks.ReplacedConnections()...))
+		// rueidis and valkey-go then close their link to a server, but never a connection that they are just dialing.
+		os.Exit(leaktest.Check(0, "(*pipe)._backgroundRead", "(*pipe)._backgroundWrite"))
 	}
-	os.Exit(leaks.Check(0))
+	os.Exit(leaktest.Check(0))
 }
 
 func TestChaos(t *testing.T) {

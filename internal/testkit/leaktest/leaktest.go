@@ -1,5 +1,4 @@
-// Package leaktest fails a test binary that leaves goroutines behind. It serves the modules that cannot
-// depend on go.uber.org/goleak.
+// Package leaktest fails a test binary that leaves goroutines behind.
 package leaktest
 
 import (
@@ -7,6 +6,7 @@ import (
 	"io"
 	"os"
 	"runtime"
+	"slices"
 	"strings"
 	"time"
 )
@@ -16,19 +16,20 @@ import (
 const timeout = 10 * time.Second
 
 // Check takes the exit code of the tests and returns the one for the process. If the tests have passed but
-// goroutines are still running, it prints their stacks and returns 1.
+// goroutines are still running, it prints their stacks and returns 1. It ignores those whose stacks contain one of the
+// given functions.
 //
 //	func TestMain(m *testing.M) { os.Exit(leaktest.Check(m.Run())) }
-func Check(code int) int { return check(code, timeout, os.Stderr) }
+func Check(code int, ignored ...string) int { return check(code, timeout, os.Stderr, ignored...) }
 
-func check(code int, timeout time.Duration, out io.Writer) int {
+func check(code int, timeout time.Duration, out io.Writer, ignored ...string) int {
 	if code != 0 {
 		return code
 	}
 
 	deadline := time.Now().Add(timeout)
 	for {
-		stacks := otherGoroutines()
+		stacks := otherGoroutines(ignored)
 		if len(stacks) == 0 {
 			return 0
 		}
@@ -41,9 +42,11 @@ func check(code int, timeout time.Duration, out io.Writer) int {
 	}
 }
 
-// otherGoroutines returns the stacks of all goroutines except the caller's, and those of package os/signal,
-// which never exit.
-func otherGoroutines() (stacks []string) {
+// otherGoroutines returns the stacks of all goroutines except the caller's, the ignored ones, and those of package
+// os/signal, which never exit.
+func otherGoroutines(ignored []string) (stacks []string) {
+	ignored = append([]string{"os/signal.signal_recv", "runtime.ensureSigM"}, ignored...)
+
 	buf := make([]byte, 1<<20)
 	n := runtime.Stack(buf, true)
 	for n == len(buf) {
@@ -53,7 +56,7 @@ func otherGoroutines() (stacks []string) {
 
 	all := strings.Split(strings.TrimSpace(string(buf[:n])), "\n\n")
 	for _, stack := range all[1:] { // the caller's is first
-		if !strings.Contains(stack, "os/signal.signal_recv") && !strings.Contains(stack, "runtime.ensureSigM") {
+		if !slices.ContainsFunc(ignored, func(function string) bool { return strings.Contains(stack, function) }) {
 			stacks = append(stacks, stack)
 		}
 	}

@@ -33,6 +33,9 @@ func TestLeakedGoroutineIsReported(t *testing.T) {
 	if got := out.String(); !strings.Contains(got, "leaktest.leak(") || strings.Contains(got, "signal_recv") {
 		t.Errorf("output = %q, want the leaked goroutine but not that of os/signal", got)
 	}
+	if code := check(0, timeout, &out, "leaktest.leak(", "testing.(*M).Run("); code != 0 {
+		t.Errorf("with that goroutine ignored, exit code = %d", code)
+	}
 }
 
 func TestExitCodeOfFailedTestsIsKept(t *testing.T) {
