@@ -20,15 +20,21 @@ type node struct {
 	sentinel *redis.FailoverOptions // nil unless the URL is Sentinel's
 }
 
-func (a *app) newNode(u *url.URL) (node, error) {
-	files := a.tls.overrideFrom(u)
+func (a *app) newNode(ctx context.Context, u *url.URL) (node, error) {
+	certs := &certificates{files: a.tls.overrideFrom(u), reader: &a.files}
 	scheme, topology, _ := strings.Cut(u.Scheme, "+")
 	u.Scheme = strings.Replace(scheme, "valkey", "redis", 1) // go-redis knows neither valkey nor valkeys
 	if err := checkNothingIsIgnored(topology, u); err != nil {
 		return node{}, err
 	}
+	if err := certs.files.check(u.Scheme == "rediss"); err != nil {
+		return node{}, err
+	}
+	if err := certs.load(ctx); err != nil {
+		return node{}, err
+	}
 
-	n, err := openNode(topology, u, files, cmp.Or(a.options.Timeout, defaultTimeout))
+	n, err := openNode(topology, u, certs, cmp.Or(a.options.Timeout, defaultTimeout))
 	n.addr = u.Host + u.Path
 	return n, err
 }
@@ -62,11 +68,13 @@ func checkNothingIsIgnored(topology string, u *url.URL) error {
 }
 
 // openNode returns a node whose go-redis client leaves retries to redlatch, and so reports a dead node at once.
-func openNode(topology string, u *url.URL, files tlsFiles, timeout time.Duration) (node, error) {
+func openNode(topology string, u *url.URL, certs *certificates, timeout time.Duration) (node, error) {
 	const (
 		dialOnce  = 1 // despite its name, DialerRetries counts the first attempt too
 		noRetries = -1
 	)
+
+	hasFiles := certs.files != tlsFiles{}
 
 	switch topology {
 	case "":
@@ -77,8 +85,8 @@ func openNode(topology string, u *url.URL, files tlsFiles, timeout time.Duration
 		opts.ContextTimeoutEnabled = true
 		opts.DialerRetries, opts.MaxRetries = dialOnce, noRetries
 		opts.DialTimeout, opts.ReadTimeout = timeout, timeout
-		if err := files.addTo(opts.TLSConfig); err != nil {
-			return node{}, err
+		if hasFiles {
+			opts.Dialer = certs.dialer(opts.TLSConfig, timeout)
 		}
 		return node{client: redis.NewClient(opts)}, nil
 
@@ -95,14 +103,11 @@ func openNode(topology string, u *url.URL, files tlsFiles, timeout time.Duration
 		}
 		opts.ContextTimeoutEnabled = true
 		opts.DialerRetries, opts.MaxRetries = dialOnce, noRetries
-		if err := files.addTo(opts.TLSConfig); err != nil {
-			return node{}, err
-		}
 
 		// The client leaves a failed Sentinel only if its tries there end within DialTimeout; see package goredis.
 		// DialTimeout therefore has room for two tries and for the primary, and the Dialer limits each connection.
 		opts.DialTimeout = 3 * timeout
-		opts.Dialer = redis.NewDialer(&redis.Options{DialTimeout: timeout, TLSConfig: opts.TLSConfig})
+		opts.Dialer = certs.dialer(opts.TLSConfig, timeout)
 
 		// A hung Sentinel must not use up a call's whole timeout. WithTimeout still gives the primary all of it.
 		opts.ReadTimeout = timeout / 3
@@ -116,8 +121,11 @@ func openNode(topology string, u *url.URL, files tlsFiles, timeout time.Duration
 		opts.ContextTimeoutEnabled = true
 		opts.DialerRetries, opts.MaxRetries = dialOnce, noRetries
 		opts.DialTimeout, opts.ReadTimeout = timeout, timeout
-		if err := files.addTo(opts.TLSConfig); err != nil {
-			return node{}, err
+		if hasFiles { // with a Dialer in opts itself, package goredis would cut reloads of the slot map short
+			opts.NewClient = func(server *redis.Options) *redis.Client {
+				server.Dialer = certs.dialer(server.TLSConfig, timeout)
+				return redis.NewClient(server)
+			}
 		}
 		return node{client: redis.NewClusterClient(opts)}, nil
 

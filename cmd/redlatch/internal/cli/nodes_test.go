@@ -15,7 +15,7 @@ func readNodes(t *testing.T, content string) ([]string, error) {
 	if err := os.WriteFile(path, []byte(content), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	return readNodesFile(path)
+	return newApp().readNodesFile(t.Context(), path)
 }
 
 func TestUntidyNodesFileReadsLikeACleanOne(t *testing.T) {
@@ -25,6 +25,8 @@ func TestUntidyNodesFileReadsLikeACleanOne(t *testing.T) {
 		"\ufeff# production\n\n  %s\t\n \n%s",
 		"%s # the first, \"primary\"\n%s\t#second\n",
 		"%s # the first\r%s\r",
+		"\ufeff%s\n\ufeff%s\n",
+		"\ufeff%s # the first\ufeff%s",
 	} {
 		if got, err := readNodes(t, fmt.Sprintf(format, want[0], want[1])); err != nil || !slices.Equal(got, want) {
 			t.Errorf("for %q, got %q, %v; want %q", format, got, err, want)
@@ -44,9 +46,12 @@ func TestMistakeInNodesFileIsNamedButNotQuoted(t *testing.T) {
 		"s3cret:1’":            "line 3: remove the quotes",
 		"s3cret:1, b:2":        "line 3: write one node per line without commas",
 		"s3cret:1,b:2":         "line 3: write one node per line without commas",
-		"s\x003\x00c\x00r\x00": "nodes contains NUL bytes, as UTF-16 does",
+		"a:1s3cret:2c:3":       "line 3: two nodes have run together",
+		"\ufeffa:1 s3cret":     "line 3: there is a second word",
+		"s\x003\x00c\x00r\x00": "nodes contains NUL bytes, as UTF-16",
 
 		"redis://:s3cret@a:1,redis://:s3cret@b:2":              "line 3: write one node per line without commas",
+		"redis://:s3cret@a:1redis://:s3cret@b:2":               "line 3: two nodes have run together",
 		"redis+sentinel://a:1?master_name=m&password=s3cret,x": "a comma in a password as %2C",
 	} {
 		_, err := readNodes(t, "# nodes\r\nfirst:1\r\n"+line)

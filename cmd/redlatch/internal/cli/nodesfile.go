@@ -1,30 +1,23 @@
 package cli
 
 import (
+	"context"
 	"errors"
 	"fmt"
-	"os"
 	"regexp"
 	"slices"
 	"strings"
 )
 
-const byteOrderMark = "\ufeff"
-
 // readNodesFile returns the nodes in a file that has one on each line, apart from blank lines and comments.
-func readNodesFile(path string) ([]string, error) {
-	content, err := os.ReadFile(path)
+func (a *app) readNodesFile(ctx context.Context, path string) ([]string, error) {
+	text, err := a.files.read(ctx, path)
 	if err != nil {
 		return nil, fmt.Errorf("cannot read the list of nodes: %w", err)
 	}
 
-	if slices.Contains(content, 0) {
-		return nil, fmt.Errorf("%s contains NUL bytes, as UTF-16 does; save it as UTF-8", path)
-	}
-	text := strings.TrimPrefix(string(content), byteOrderMark)
-
 	var urls []string
-	for i, line := range lineEnding.Split(text, -1) {
+	for i, line := range strings.Split(text, "\n") {
 		words := strings.Fields(line)
 		if comment := slices.IndexFunc(words, startsComment); comment >= 0 {
 			words = words[:comment]
@@ -46,13 +39,14 @@ func readNodesFile(path string) ([]string, error) {
 func startsComment(word string) bool { return strings.HasPrefix(word, "#") }
 
 var (
-	lineEnding = regexp.MustCompile(`\r\n?|\n`)
-
 	// outerQuote matches a quote at either end of a word, including those that word processors insert.
 	outerQuote = regexp.MustCompile("^[\"'`„\\p{Pi}\\p{Pf}]|[\"'`\\p{Pi}\\p{Pf}]$")
 
 	// beforeHost matches the scheme and the credentials of a URL that has them.
 	beforeHost = regexp.MustCompile(`^[\w+]+://[^/]*@`)
+
+	// joinedNodes matches two URLs, or host:port and another node, as cat leaves them if a final newline is missing.
+	joinedNodes = regexp.MustCompile(`://.*(redis|valkey|unix)[a-z+]*://|^([\w+]+://)?[\w.-]+:\d+[\w.+-]+:[\d/][^@]*$`)
 )
 
 // checkIsOneNode checks the words on a line of the file. Its errors quote nothing, since any word may be a password.
@@ -64,6 +58,8 @@ func checkIsOneNode(words []string) error {
 		return errors.New("remove the quotes, or percent-encode a quote in a password")
 	case strings.Contains(beforeHost.ReplaceAllString(node, ""), ","):
 		return errors.New("write one node per line without commas, and a comma in a password as %2C")
+	case joinedNodes.MatchString(node):
+		return errors.New("two nodes have run together; put a line break between them")
 	case len(words) > 1:
 		return errors.New("there is a second word; write one node per line, start a comment with #, " +
 			"and put a password in the URL, with %20 for a space")

@@ -2,12 +2,19 @@ package cli
 
 import (
 	"cmp"
+	"context"
 	"crypto/tls"
 	"crypto/x509"
+	"encoding/pem"
 	"errors"
 	"fmt"
+	"net"
 	"net/url"
-	"os"
+	"regexp"
+	"sync/atomic"
+	"time"
+
+	"github.com/redis/go-redis/v9"
 )
 
 // tlsFiles names the files for servers with a private certificate authority, or that ask for a client
@@ -25,33 +32,112 @@ func (f tlsFiles) overrideFrom(u *url.URL) tlsFiles {
 	return f
 }
 
-// addTo loads the files into config, which is nil if the URL does not ask for TLS.
-func (f tlsFiles) addTo(config *tls.Config) error {
+// check returns an error if the files do not fit each other or the URL.
+func (f tlsFiles) check(usesTLS bool) error {
 	switch {
-	case f == tlsFiles{}:
-		return nil
-	case config == nil:
+	case f != tlsFiles{} && !usesTLS:
 		return errors.New("certificates were given, but the URL does not start with rediss")
 	case (f.cert == "") != (f.key == ""):
 		return errors.New("a client certificate needs both cert and key")
+	default:
+		return nil
+	}
+}
+
+// certificates has the last good contents of a node's tlsFiles. It is safe for concurrent use.
+type certificates struct {
+	files  tlsFiles
+	reader *fileReader
+
+	authorities atomic.Pointer[x509.CertPool]   // nil for those of the system
+	client      atomic.Pointer[tls.Certificate] // nil for none
+}
+
+// dialer returns a Dialer for go-redis. Certificates can be renewed while a job runs, so it loads them for each
+// connection. config is nil if the URL does not ask for TLS.
+func (c *certificates) dialer(
+	config *tls.Config, timeout time.Duration,
+) func(ctx context.Context, network, addr string) (net.Conn, error) {
+	return func(ctx context.Context, network, addr string) (net.Conn, error) {
+		// If a file is half written or its disk hangs, the last good contents must have the time to connect.
+		loadCtx, cancel := context.WithTimeout(ctx, timeout/3)
+		defer cancel()
+		_ = c.load(loadCtx)
+
+		current := config.Clone()
+		if current != nil {
+			current.RootCAs = c.authorities.Load()
+		}
+		if client := c.client.Load(); client != nil {
+			current.Certificates = []tls.Certificate{*client}
+		}
+		return redis.NewDialer(&redis.Options{DialTimeout: timeout, TLSConfig: current})(ctx, network, addr)
+	}
+}
+
+// load reads the files. A mistake in the authorities does not hold back a new client certificate, or the reverse.
+func (c *certificates) load(ctx context.Context) error {
+	return cmp.Or(c.loadAuthorities(ctx), c.loadClient(ctx))
+}
+
+func (c *certificates) loadAuthorities(ctx context.Context) error {
+	if c.files.caCert == "" {
+		return nil
+	}
+	bundle, err := c.readPEM(ctx, c.files.caCert)
+	if err != nil {
+		return err
 	}
 
-	if f.caCert != "" {
-		pem, err := os.ReadFile(f.caCert)
-		if err != nil {
-			return err
-		}
-		config.RootCAs = x509.NewCertPool()
-		if !config.RootCAs.AppendCertsFromPEM(pem) {
-			return fmt.Errorf("%s contains no PEM certificate", f.caCert)
-		}
+	pool := x509.NewCertPool()
+	if !pool.AppendCertsFromPEM(bundle) {
+		return fmt.Errorf("%s contains no PEM certificate", c.files.caCert)
 	}
-	if f.cert != "" {
-		certificate, err := tls.LoadX509KeyPair(f.cert, f.key)
-		if err != nil {
-			return fmt.Errorf("cannot load the client certificate: %w", err)
-		}
-		config.Certificates = []tls.Certificate{certificate}
-	}
+	c.authorities.Store(pool)
 	return nil
+}
+
+func (c *certificates) loadClient(ctx context.Context) error {
+	if c.files.cert == "" {
+		return nil
+	}
+	cert, certErr := c.readPEM(ctx, c.files.cert)
+	key, keyErr := c.readPEM(ctx, c.files.key)
+	if err := cmp.Or(certErr, keyErr); err != nil {
+		return fmt.Errorf("cannot load the client certificate: %w", err)
+	}
+
+	pair, err := tls.X509KeyPair(cert, key)
+	switch {
+	case err != nil && encryptedKey.Match(key):
+		return fmt.Errorf("the key in %s is encrypted; decrypt it, for example with openssl pkey", c.files.key)
+	case err != nil:
+		return fmt.Errorf("cannot load the client certificate from %s and %s: %w", c.files.cert, c.files.key, err)
+	}
+	c.client.Store(&pair)
+	return nil
+}
+
+var (
+	pemBegin     = regexp.MustCompile(`(?m)^[^#\n]*-----BEGIN `) // unless it is in a comment
+	pemEnd       = regexp.MustCompile(`-----END [A-Z0-9 ]+-----`)
+	encryptedKey = regexp.MustCompile(`BEGIN ENCRYPTED PRIVATE KEY|Proc-Type: 4,ENCRYPTED`) // PKCS #8, or RFC 1421
+)
+
+// readPEM returns a PEM file of which package pem skips no block.
+func (c *certificates) readPEM(ctx context.Context, path string) ([]byte, error) {
+	text, err := c.reader.read(ctx, path)
+	if err != nil {
+		return nil, err
+	}
+	content := pemEnd.ReplaceAll([]byte(text), []byte("$0\n")) // a part of a bundle may lack its final newline
+
+	blocks := 0
+	for block, rest := pem.Decode(content); block != nil; block, rest = pem.Decode(rest) {
+		blocks++
+	}
+	if blocks < len(pemBegin.FindAll(content, -1)) {
+		return nil, fmt.Errorf("%s has a PEM block that is cut short, indented or otherwise damaged", path)
+	}
+	return content, nil
 }

@@ -1,0 +1,53 @@
+package cli
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"regexp"
+	"strings"
+	"sync"
+
+	"golang.org/x/sync/singleflight"
+)
+
+// A fileReader reads the text files that the user has named. It is safe for concurrent use.
+type fileReader struct {
+	reads  singleflight.Group // so that a file which blocks holds up only one goroutine
+	latest sync.Map           // the text of each file that has been read, by path
+}
+
+// read returns the text of a file, or ctx's error if that ends first. A read that blocks cannot be interrupted, so it
+// goes on until the file is ready or the program exits.
+func (r *fileReader) read(ctx context.Context, path string) (string, error) {
+	select {
+	case result := <-r.reads.DoChan(path, func() (any, error) { return r.readBlocking(path) }):
+		return result.Val.(string), result.Err
+	case <-ctx.Done():
+		return "", ctx.Err()
+	}
+}
+
+const byteOrderMark = "\ufeff"
+
+// lineBreak matches the end of a line. If files have been concatenated, a byte order mark also begins a new line.
+var lineBreak = regexp.MustCompile("(\r\n?|\n)" + byteOrderMark + "*|" + byteOrderMark + "+")
+
+func (r *fileReader) readBlocking(path string) (string, error) {
+	if text, wasRead := r.latest.Load(path); wasRead {
+		if info, err := os.Stat(path); err != nil || !info.Mode().IsRegular() {
+			return text.(string), nil // a pipe can be read only once
+		}
+	}
+
+	content, err := os.ReadFile(path)
+	if err != nil {
+		return "", err
+	}
+	text := lineBreak.ReplaceAllString(strings.TrimPrefix(string(content), byteOrderMark), "\n")
+	if strings.Contains(text, "\x00") {
+		return "", fmt.Errorf("%s contains NUL bytes, as UTF-16 and binary formats do; save it as UTF-8 text", path)
+	}
+	r.latest.Store(path, text)
+	return text, nil
+}
