@@ -62,6 +62,12 @@ func (d description) hasJustRestarted() bool {
 	return (d.hadSnapshot || d.isYounger) && d.minAge < tuning.MaxRecoveryTime
 }
 
+// mayBeRestartOf reports whether the server has started since s last answered. If the two have run side by side, they
+// are different shards.
+func (d description) mayBeRestartOf(s *server) bool {
+	return d.hasJustRestarted() && d.minAge <= time.Since(s.answeredAt)
+}
+
 // continues reports whether the server is s with a new ID, and has followed no other primary since. The ID also changes
 // when a primary gets its first replica, or aborts a failover.
 func (d description) continues(s *server) bool {

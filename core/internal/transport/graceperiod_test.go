@@ -169,6 +169,10 @@ func TestGrantsOfAReplacedPrimaryDoNotCount(t *testing.T) {
 
 		time.Sleep(tuning.MaxDemotionTime - tuning.GracePeriod)
 		want.Equal(t, "after a rollback", periodOf(old), 0)
+
+		periodOf(promoted)
+		time.Sleep(time.Hour)
+		want.Equal(t, "after a long stall", periodOf(old), tuning.MaxDemotionTime)
 	})
 }
 
@@ -184,6 +188,43 @@ func TestNewShardDoesNotStopALiveOne(t *testing.T) {
 
 		server.SetServer(inCluster(oldServer("a", "A", "")))
 		want.Equal(t, "the live shard's period", graceLeft(t, node), 0)
+	})
+}
+
+// periodsOf lets each of the servers answer a call, after the given pause, and returns their grace periods.
+func periodsOf(t *testing.T, pause time.Duration, servers ...fake.Server) (periods []time.Duration) {
+	server := fake.NewNode()
+	node := newNode(t, nil, server)
+	for _, s := range servers {
+		time.Sleep(pause)
+		server.SetServer(s)
+		periods = append(periods, graceLeft(t, node))
+	}
+	return periods
+}
+
+func TestYoungShardThatReceivesASlotHasNoGracePeriod(t *testing.T) {
+	fake.Run(t, func(t *testing.T) {
+		young := fake.Server{ID: "b", RunID: "B", Started: fake.Start.Add(time.Second), IsInCluster: true}
+		want.Equal(t, "periods", periodsOf(t, 10*time.Second, inCluster(oldServer("a", "A", "")), young),
+			[]time.Duration{0, 0})
+	})
+}
+
+// The former primary has not followed its successor yet, so it names only itself.
+func TestShardThatFailsBackAtOnceHasAGracePeriod(t *testing.T) {
+	fake.Run(t, func(t *testing.T) {
+		first, second, firstAgain := oldServer("a", "A", ""), oldServer("b", "B", "a"), oldServer("c", "A", "a")
+		want.Equal(t, "periods", periodsOf(t, time.Second, inCluster(first), inCluster(second), inCluster(firstAgain)),
+			[]time.Duration{0, tuning.GracePeriod, tuning.GracePeriod})
+	})
+}
+
+func TestServerThatAnAddressReturnsToHasAGracePeriod(t *testing.T) {
+	fake.Run(t, func(t *testing.T) {
+		a, b := oldServer("a", "A", ""), oldServer("b", "B", "")
+		want.Equal(t, "periods", periodsOf(t, tuning.MaxRecoveryTime/2, a, b, b, a),
+			[]time.Duration{0, tuning.GracePeriod, 0, tuning.GracePeriod})
 	})
 }
 
@@ -223,7 +264,7 @@ func sendTogether(t *testing.T, node *transport.Node, server *fake.Node, keys ..
 	server.On("slow", fake.After(ms, fake.OK))
 	for range tuning.MaxBatchesInFlight {
 		c := newCall(t, "slow")
-		c.Script = transport.NewScript("-- slow.lua: keeps a batch in flight.")
+		c.Script, c.Replicate = transport.NewScript("-- slow.lua: keeps a batch in flight."), false
 		start(node, c)
 	}
 
@@ -254,8 +295,8 @@ func TestOneCallIdentifiesTheServerForItsBatch(t *testing.T) {
 
 func TestServerIsIdentifiedEvenIfThatCallFails(t *testing.T) {
 	for name, replies := range map[string][]fake.Handler{
-		"once":  {fake.WrongType, fake.OK},
-		"twice": {fake.WrongType, fake.OK, fake.OK, fake.Error("TRYAGAIN later"), fake.OK},
+		"once":  {fake.WrongType, fake.OK, fake.OK, fake.Reply(2)},
+		"twice": {fake.WrongType, fake.OK, fake.OK, fake.Error("TRYAGAIN later"), fake.OK, fake.Reply(2)},
 	} {
 		fake.Subtest(t, name, func(t *testing.T) {
 			server := fake.NewNode()
@@ -267,8 +308,28 @@ func TestServerIsIdentifiedEvenIfThatCallFails(t *testing.T) {
 			results := sendTogether(t, node, server, "wrong type", "b", "c")
 			want.Equal(t, "the first call has failed", results[0].Err != nil, true)
 			want.Equal(t, "the second may have run", results[1].MayHaveRun, true)
-			want.NoError(t, results[2].Err)
+			want.Equal[any](t, "the last has the reply of the server that was identified", results[2].Value, int64(2))
 			want.Equal(t, "the last is in a grace period", results[2].Grace != nil, true)
 		})
 	}
+}
+
+func TestCallHasRunEvenIfItCannotBeRepeated(t *testing.T) {
+	fake.Run(t, func(t *testing.T) {
+		server := fake.NewNode()
+		server.On("work", fake.WrongType, fake.OK, fake.Unreachable)
+		r := sendTogether(t, newNode(t, nil, server), server, "wrong type", "b")[1]
+		want.Equal(t, "it has failed, and may have run", r.Err != nil && r.MayHaveRun, true)
+	})
+}
+
+func TestRepeatedCallNeedsItsOwnReplicas(t *testing.T) {
+	fake.Run(t, func(t *testing.T) {
+		server := fake.NewNode()
+		server.SetReplicas(1)
+		loseReplica := func(c fake.Call) any { server.SetReplicas(0); return fake.OK(c) }
+		server.On("work", fake.WrongType, loseReplica, fake.OK)
+		r := sendTogether(t, newNode(t, &core.Options{MinReplicas: 1}, server), server, "wrong type", "b")[1]
+		want.ErrorContains(t, r.ReplicationErr, "NOREPLICAS")
+	})
 }
