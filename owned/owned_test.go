@@ -285,9 +285,20 @@ func TestForceReleaseSparesAnOrdinaryMutex(t *testing.T) {
 	})
 }
 
-// The third node answers the 256 calls in flight every 2 s, and 400 arrive in that time. Their contexts never end.
+// newLockWithoutPipelines is like newLock, but it takes fewer calls to make a node fall behind.
+func newLockWithoutPipelines(t *testing.T, reads ...fake.Handler) (*owned.Lock, []*fake.Node) {
+	var scripters []core.Scripter
+	nodes := fake.NewNodes(len(reads))
+	for i, node := range nodes {
+		node.On("read", reads[i])
+		scripters = append(scripters, node.Basic())
+	}
+	return owned.New(fake.NewEngine(t, nil, scripters...), "m"), nodes
+}
+
+// The third node answers the 128 calls in flight every 2 s, and 200 arrive in that time. Their contexts never end.
 func TestCallsDoNotPileUpBehindOneNode(t *testing.T) {
-	const roundTrip, interval = 2 * time.Second, 5 * ms
+	const roundTrip, interval = 2 * time.Second, 10 * ms
 	get := func(l *owned.Lock) error { _, err := l.Get(context.Background()); return err }
 	release := func(l *owned.Lock) error { return l.Release(context.Background(), "alice") }
 
@@ -299,7 +310,7 @@ func TestCallsDoNotPileUpBehindOneNode(t *testing.T) {
 		"releases": {release, 80 * time.Second, tuning.MaxNodeLag + 3*time.Second},
 	} {
 		fake.Subtest(t, name, func(t *testing.T) {
-			lock, nodes := newLock(t, heldByAlice, heldByAlice, fake.After(roundTrip, heldByAlice))
+			lock, nodes := newLockWithoutPipelines(t, heldByAlice, heldByAlice, fake.After(roundTrip, heldByAlice))
 			nodes[2].On("remove", fake.After(roundTrip, heldByAlice))
 
 			var callers sync.WaitGroup
@@ -317,13 +328,13 @@ func TestCallsDoNotPileUpBehindOneNode(t *testing.T) {
 }
 
 func TestDistantNodeGetsEveryWriteOfABurst(t *testing.T) {
-	const calls = 8000
+	const calls = 4000
 	for script, call := range map[string]func(*owned.Lock) error{
 		"remove": func(l *owned.Lock) error { return l.Release(context.Background(), "alice") },
 		"renew":  func(l *owned.Lock) error { _, err := l.Renew(context.Background(), "alice", time.Hour); return err },
 	} {
 		fake.Subtest(t, script, func(t *testing.T) {
-			lock, nodes := newLock(t, heldByAlice, heldByAlice, fake.After(200*ms, heldByAlice))
+			lock, nodes := newLockWithoutPipelines(t, heldByAlice, heldByAlice, fake.After(200*ms, heldByAlice))
 			nodes[2].On(script, fake.After(200*ms, fake.OK))
 
 			var callers sync.WaitGroup

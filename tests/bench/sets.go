@@ -3,17 +3,23 @@ package main
 import (
 	"context"
 	"errors"
+	"time"
 
 	"github.com/bsm/redislock"
 
 	"github.com/redlatch/redlatch/owned"
 )
 
+// regionDelay stands for a server in another region, where the number of round trips decides.
+const regionDelay = 20 * time.Millisecond
+
 // setFeatures are those of the section "sets", which lists each size in a row of its own.
 var setFeatures = []feature{
 	{name: "`owned.All` of 2", size: 2, ours: ownSet, alternative: obtainMultiWithToken},
 	{name: "`owned.All` of 10", size: 10, ours: ownSet, alternative: obtainMultiWithToken},
 	{name: "`owned.All` of 100", size: 100, ours: ownSet, alternative: obtainMultiWithToken},
+	{name: "`owned.All` of 1,000", size: 1000, ours: ownSet, alternative: obtainMultiWithToken},
+	{name: "`LockAll` of 1,000", size: 1000, ours: lockAll, alternative: obtainMulti},
 	{name: "Fenced transaction, 1 lock", size: 1, ours: commitFenced, alternative: commitPlain, usesPostgres: true},
 	{name: "Fenced transaction, 10 locks", size: 10, ours: commitFenced, alternative: commitPlain, usesPostgres: true},
 	{
@@ -39,13 +45,13 @@ func (b *bench) sets(ctx context.Context) string {
 		}
 
 		row := []string{f.name}
-		for _, l := range []load{one, one.delayed(networkDelay)} {
+		for _, l := range []load{one, one.delayed(networkDelay), one.delayed(regionDelay)} {
 			latency := column{results: b.measureFeature(ctx, f, variants, "", b.rounds, l), metric: medianLatency}
 			row = append(row, latency.cell(atUsualSize, withAlternative), latency.cell(withAlternative, ""))
 		}
 		rows = append(rows, row)
 	}
-	return markdownTable([]string{"", "Loopback, p50 µs", "Alternative", "2 ms", "Alternative"}, rows)
+	return markdownTable([]string{"", "Loopback, p50 µs", "Alternative", "2 ms", "Alternative", "20 ms", "Alternative"}, rows)
 }
 
 // ownSet prepares a call that acquires, renews and releases a set, as three requests of a user would.

@@ -300,4 +300,11 @@ var sendingMutants = []mutant{
 		to:   "mostNodes == 0",
 		test: "tests/virtual/TestRefusalSaysIfOnlyAMinorityNamesTheHolder",
 	},
+	{
+		rule: "A set of 1,000 locks is in flight at once.",
+		file: "core/internal/transport/batcher.go",
+		from: "b.inFlight <= b.smallBatches",
+		to:   "true",
+		test: "core/internal/transport/TestThousandQueuedCallsTakeOneRoundTrip",
+	},
 }

@@ -125,11 +125,11 @@ func TestServerThatBreaksEveryConnectionIsTriedSparingly(t *testing.T) {
 		want.Equal(t, "sends", server.Count("work"), tuning.MaxBrokenInARow)
 
 		// One batch is sent, once, and the calls behind it fail with it.
-		for i, p := range sendMany(t, node, "key", 3*tuning.MaxBatchSize) {
+		for i, p := range sendMany(t, node, "key", 3*tuning.SmallBatchSize) {
 			want.ErrorIs(t, p.wait().Err, io.EOF)
-			want.Equal(t, "MayHaveRun", p.wait().MayHaveRun, i < tuning.MaxBatchSize)
+			want.Equal(t, "MayHaveRun", p.wait().MayHaveRun, i < tuning.SmallBatchSize)
 		}
-		want.Equal(t, "sends", server.Count("work"), tuning.MaxBrokenInARow+tuning.MaxBatchSize)
+		want.Equal(t, "sends", server.Count("work"), tuning.MaxBrokenInARow+tuning.SmallBatchSize)
 		want.Equal(t, "time taken", fake.Now(), tuning.ReconnectInterval)
 
 		server.On("work", fake.OK, fake.Disconnect, fake.OK)
