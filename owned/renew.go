@@ -13,7 +13,7 @@ import (
 
 // Renew sets the remaining lifetime of owner's lock to ttl, which may be longer or shorter than what is left.
 // It never acquires the lock. The error wraps [ErrNotLocked] if the lock is free, and also [core.ErrRevoked] if an
-// operator has revoked it. It wraps a [*HeldError] if someone else holds the lock.
+// operator has revoked it before the call. It wraps a [*HeldError] if someone else holds the lock.
 //
 // Temporary failures are retried until [core.Options].Timeout has passed. The last try is a read and a write, each
 // with its own Timeout. After a [core.NodeError] or the end of ctx, the nodes may or may not have applied ttl.

@@ -68,6 +68,10 @@ func (c *acquireCall) refusal(ctx context.Context, refused []*member) (isFinal b
 	}
 
 	if i := slices.IndexFunc(refused, func(m *member) bool { return m.holder.isSettled() && !isOwn(m) }); i >= 0 {
+		if c.foundOwnLock {
+			return true, fmt.Errorf("%w; %q already holds %q, so a call for this set does not wait",
+				refused[i].heldError(), c.owner, own[0].Name())
+		}
 		return true, refused[i].heldError()
 	}
 	if i := slices.IndexFunc(refused, func(m *member) bool { return !m.holder.isSettled() }); i >= 0 {

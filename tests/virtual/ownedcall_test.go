@@ -174,9 +174,11 @@ func TestOwnerOfAPartOfASetCanFollowTheErrorsAdvice(t *testing.T) {
 		p := w.newProcess()
 		first := w.ownSet("a", "alice", time.Minute)[0]
 		w.ownSet("c", "bob", time.Minute)
-		w.wantHeldMember(errorOf(acquire(p.ownedSet("abc"), w.ctx, "alice", time.Minute, nil)), "c", "bob", false)
+		_, err := acquire(p.ownedSet("abc"), w.ctx, "alice", time.Minute, nil)
+		w.wantHeldMember(err, "c", "bob", false)
+		w.wantMessage(err, `"alice" already holds "a"`)
 
-		_, err := acquire(p.ownedSet("ab"), w.ctx, "alice", time.Minute, nil)
+		_, err = acquire(p.ownedSet("ab"), w.ctx, "alice", time.Minute, nil)
 		w.wantHeldMember(err, "a", "alice", false)
 		w.wantMessage(err, "acquire the other locks, and then renew the set")
 		w.mustSucceed(errorOf(acquire(p.ownedSet("b"), w.ctx, "alice", time.Minute, nil)))
