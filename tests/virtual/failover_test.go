@@ -24,7 +24,7 @@ func TestHolderStopsBeforeAPromotedReplicaGrantsItsLock(t *testing.T) {
 				time.Sleep(tuning.GracePeriod - fewRoundTrips)
 				w.wantEnded(lease, redlatch.ErrLost)
 				w.wantWaiting(next)
-				w.release(next.granted(maxPoll + 2*fewRoundTrips))
+				w.release(next.granted(tuning.GracePeriodAfterGap)) // which applies if the failover has broken a poll
 			})
 		})
 	}
