@@ -1,8 +1,10 @@
 package servers_test
 
 import (
+	"context"
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -10,6 +12,7 @@ import (
 	"time"
 
 	"github.com/redlatch/redlatch"
+	"github.com/redlatch/redlatch/core"
 	"github.com/redlatch/redlatch/owned"
 )
 
@@ -63,4 +66,75 @@ func TestOwnedSetSpansTheShardsOfACluster(t *testing.T) {
 	if err := taken.Release(ctx, "first"); err != nil {
 		t.Error(err)
 	}
+}
+
+// Each process exits as soon as Shutdown has returned, which is at a random moment in its calls.
+func TestShutdownLeavesEachOwnedSetWholeOrFree(t *testing.T) {
+	t.Parallel()
+	const processes, callsEach, setSize = 30, 8, 10
+	servers := startServers(t, 3, nil)
+	var interrupted atomic.Int64
+
+	for process := range processes {
+		nodes := servers[:1+process%2*2] // one or three
+		alive, exit := context.WithCancel(t.Context())
+		var scripters []core.Scripter
+		for _, s := range nodes {
+			scripters = append(scripters, exitingNode{allClients[process%len(allClients)].dial(t, s.endpoint()), alive})
+		}
+		p := newProvider(t, nil, scripters...)
+		key := func(call, member int) string { return fmt.Sprint(process, "/", call, "/", member) }
+
+		errs := make([]error, callsEach)
+		var calls sync.WaitGroup
+		var running atomic.Int64
+		for call := range callsEach {
+			var names []string
+			for member := range setSize {
+				names = append(names, key(call, member))
+			}
+			running.Add(1)
+			calls.Go(func() {
+				defer running.Add(-1)
+				_, errs[call] = ownedSet(p, names...).TryAcquire(t.Context(), "owner", time.Hour, nil)
+			})
+		}
+
+		time.Sleep(rand.N(20 * time.Millisecond))
+		interrupted.Add(running.Load())
+		if err := p.Shutdown(testContext(t)); err != nil {
+			t.Error(err)
+		}
+		exit()
+		calls.Wait()
+
+		for call, err := range errs {
+			for member := range setSize {
+				lacksLock := func(s *server) bool { return !s.hasKey(t, key(call, member)) }
+				copies := len(slices.DeleteFunc(slices.Clone(nodes), lacksLock))
+				if (err == nil && copies <= len(nodes)/2) || (err != nil && copies > 0) {
+					t.Errorf("%s is on %d of %d nodes after the error %v", key(call, member), copies, len(nodes), err)
+				}
+			}
+		}
+	}
+
+	t.Logf("Shutdown began during %d of %d calls", interrupted.Load(), processes*callsEach)
+	if interrupted.Load() == 0 {
+		t.Error("every call had finished before Shutdown")
+	}
+}
+
+// An exitingNode takes 5 ms for each call, and sends nothing once its process has exited.
+type exitingNode struct {
+	core.Scripter
+	process context.Context
+}
+
+func (n exitingNode) EvalSha(ctx context.Context, sha1 string, keys, args []string) (any, error) {
+	time.Sleep(5 * time.Millisecond)
+	if n.process.Err() != nil {
+		return nil, core.ErrClosed
+	}
+	return n.Scripter.EvalSha(ctx, sha1, keys, args)
 }

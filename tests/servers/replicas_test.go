@@ -74,7 +74,7 @@ func TestRepeatedRevocationWaitsForReplicas(t *testing.T) {
 
 	for _, step := range []struct {
 		name   string
-		revoke func(context.Context, redlatch.Locker, string) error
+		revoke func(context.Context, admin.Lock, string) error
 		stored string
 	}{
 		{"Revoke", admin.Revoke, "revoked:holder"},
