@@ -4,6 +4,7 @@
 // A holder presents its fencing token before it reads. The database stores the highest token that it has seen, and from
 // then on rejects lower ones. [Deposit] does that with package fence, and [Transfer] does it for two locks.
 // [CheckOut] does it for a set of owned locks. [Refresh] has a last step that must finish even if the lock is lost.
+// A [Run] has steps that any replica may execute, and a [Job] must be completed once for each period.
 //
 // [LoadRedis] and [SaveRedis] are a fence for data in Redis. They dictate how the data is stored, so they are meant to
 // be copied and adapted.

@@ -3,6 +3,7 @@ package fences
 import (
 	"context"
 	"errors"
+	"fmt"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -15,16 +16,18 @@ import (
 
 const holdTime = 10 * time.Minute
 
-func seatSet(locks *redlatch.Provider, seats []string) *owned.Set {
+func seatName(seat int) string { return fmt.Sprintf("seat/%d", seat) }
+
+func seatSet(locks *redlatch.Provider, seats []int) *owned.Set {
 	var members []*owned.Lock
 	for _, seat := range seats {
-		members = append(members, locks.OwnedLock(seat))
+		members = append(members, locks.OwnedLock(seatName(seat)))
 	}
 	return owned.All(members...)
 }
 
 // HoldSeats holds all the seats for a cart, or none. If one is taken, the error wraps an [*owned.HeldError].
-func HoldSeats(ctx context.Context, locks *redlatch.Provider, cartID string, seats []string) error {
+func HoldSeats(ctx context.Context, locks *redlatch.Provider, cartID string, seats []int) error {
 	set := seatSet(locks, seats)
 	_, err := set.TryAcquire(ctx, cartID, holdTime, nil)
 	if held, ok := errors.AsType[*owned.HeldError](err); ok && held.SameOwner { // this request is being retried
@@ -36,7 +39,7 @@ func HoldSeats(ctx context.Context, locks *redlatch.Provider, cartID string, sea
 // CheckOut calls sell in a fenced transaction, if the cart still holds its seats. It may run in another process than
 // [HoldSeats]. It leaves the locks to expire, and sell must check that the seats have not been sold.
 func CheckOut(
-	ctx context.Context, locks *redlatch.Provider, db *pgxpool.Pool, cartID string, seats []string,
+	ctx context.Context, locks *redlatch.Provider, db *pgxpool.Pool, cartID string, seats []int,
 	sell func(pgx.Tx) error,
 ) error {
 	// Renew sets the time that is left, so less than holdTime would cut the hold short if the payment fails.
@@ -46,7 +49,7 @@ func CheckOut(
 	}
 	var tokens []fence.Holder
 	for i, record := range records { // in the order of the seats
-		tokens = append(tokens, fence.Token(seats[i], record.Token))
+		tokens = append(tokens, fence.Token(seatName(seats[i]), record.Token))
 	}
 	return pgx.BeginFunc(ctx, db, func(tx pgx.Tx) error {
 		if err := fence.Pgx(ctx, tx, "fences", fence.All(tokens...)); err != nil { // before any read

@@ -18,7 +18,7 @@ func TestFailedPaymentDoesNotShortenTheHold(t *testing.T) {
 	t.Parallel()
 	ctx, db, locks := t.Context(), startPostgres(t), redlatchtest.New(t, nil)
 	createAccounts(t, db)
-	seats, errDeclined := []string{"seat/7"}, errors.New("the card was declined")
+	seats, errDeclined := []int{7}, errors.New("the card was declined")
 	check(t, fences.HoldSeats(ctx, locks, "cart", seats))
 
 	err := fences.CheckOut(ctx, locks, db, "cart", seats, func(pgx.Tx) error { return errDeclined })
@@ -33,7 +33,7 @@ func TestCartThatHasLostASeatCannotCheckOut(t *testing.T) {
 	t.Parallel()
 	ctx, db, locks := t.Context(), startPostgres(t), redlatchtest.New(t, nil)
 	createAccounts(t, db)
-	first, second := []string{"seat/8", "seat/7"}, []string{"seat/9", "seat/8"}
+	first, second := []int{8, 7}, []int{9, 8}
 	sales := 0
 	sell := func(pgx.Tx) error { sales++; return nil }
 
