@@ -43,6 +43,7 @@ func newForbiddenProvider(t *testing.T) *redlatch.Provider {
 
 func errorOf[T any](_ T, err error) error { return err }
 
+// Checks docs/guarantees.md#locks-keep-to-their-own-keys.
 func TestEveryOperationOnAnInvalidLockFails(t *testing.T) {
 	fake.Run(t, func(t *testing.T) {
 		ctx, locks := t.Context(), newForbiddenProvider(t)

@@ -69,6 +69,7 @@ func TestBindKeepsNoValueOfTheFirstJob(t *testing.T) {
 }
 
 // Bind relies on how package context finds a parent. If that changes, these children end late or lose their cause.
+// Checks docs/guarantees.md#the-holder-stops-first.
 func TestChildrenOfBoundContextsEndSynchronouslyWithTheLease(t *testing.T) {
 	for name, newContext := range jobContexts {
 		fake.Subtest(t, name, func(t *testing.T) {
@@ -107,6 +108,7 @@ func TestBoundContextHasItsOwnValuesAndDeadline(t *testing.T) {
 	})
 }
 
+// Checks docs/guarantees.md#the-holder-stops-first.
 func TestWrapperDoesNotChangeHowOtherBoundContextsEnd(t *testing.T) {
 	fake.Run(t, func(t *testing.T) {
 		outer, endOuter := newLease(t.Context())

@@ -26,8 +26,13 @@
 // # The table
 //
 // The table has a row for each lock's name, with the highest fencing token that has been presented. A lower token is
-// refused with [ErrStaleToken].
+// refused with [ErrStaleToken]. The rows stay forever. In PostgreSQL, one takes about 180 bytes for a name with a UUID.
 //
 // Never delete a row, because a delayed transaction would find nothing to compare with. Services that use equal lock
 // names for different data need a table each, or they refuse each other's tokens.
+//
+// # PgBouncer
+//
+// A fence works in transaction mode. Version 1.18 rejects idle_in_transaction_session_timeout in a connection string,
+// and needs default_query_exec_mode=cache_describe in that of pgx.
 package fence

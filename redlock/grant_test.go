@@ -45,6 +45,7 @@ func TestNodeThatForgotTheLockIsRepairedEachTime(t *testing.T) {
 	})
 }
 
+// Checks docs/guarantees.md#one-holder-at-a-time.
 func TestLockThatAMajorityForgotIsNotRepaired(t *testing.T) {
 	fake.Run(t, func(t *testing.T) {
 		m, nodes := newMutex(t, "extend", votes("ynn")...)

@@ -101,6 +101,7 @@ func TestExtensionNamesOnlyKeysThatExist(t *testing.T) {
 	})
 }
 
+// Checks docs/guarantees.md#late-requests-do-no-harm.
 func TestReleasedAcquisitionSendsNothingElse(t *testing.T) {
 	fake.Run(t, func(t *testing.T) {
 		node := fake.NewNode()

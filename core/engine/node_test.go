@@ -26,6 +26,7 @@ func saturateNode(t *testing.T, eng *engine.Engine, node *fake.Node, reply fake.
 	tryLockMany(t, eng, "slow", tuning.MaxBatchesInFlight)
 }
 
+// Checks docs/guarantees.md#one-holder-at-a-time.
 func TestLateReplyCountsFromItsOwnSend(t *testing.T) {
 	fake.Run(t, func(t *testing.T) {
 		node := fake.NewNode()

@@ -44,7 +44,7 @@ func Deposit(ctx context.Context, locks *redlatch.Provider, db *pgxpool.Pool, id
 }
 
 // Transfer moves money from one account to another, under the same locks as [Deposit]. It waits up to 5 s for each.
-// Errors are as for Deposit.
+// Errors are as for Deposit. After ErrNotRun, repeat only Transfer: the error says nothing about any earlier steps.
 func Transfer(ctx context.Context, locks *redlatch.Provider, db *pgxpool.Pool, from, to, amount int64) error {
 	if from == to { // LockAll allows that, and the second write would create money
 		return fmt.Errorf("cannot transfer from account %d to itself", from)

@@ -153,6 +153,7 @@ func TestSetMayHaveMoreMembersThanAStatementHasParameters(t *testing.T) {
 	}
 }
 
+// Checks docs/guarantees.md#a-fence-loses-no-update.
 func TestMariaDBRefusesAnOldSnapshotOfOneMember(t *testing.T) {
 	t.Parallel()
 	d := newMariaDB(t)

@@ -32,6 +32,7 @@ func (c client) depositOne(t *testing.T, token int64) error {
 	return c(t.Context(), func(tx transaction) error { return tx.deposit(fence.Token("account", token), 1, func() {}) })
 }
 
+// Checks docs/guarantees.md#a-fence-loses-no-update.
 func TestEachClientIsFenced(t *testing.T) {
 	t.Parallel()
 	tests := map[string]func(*testing.T, *database, client){
@@ -110,6 +111,7 @@ func testMissingTable(t *testing.T, d *database, c client) {
 }
 
 // The transaction reads before it presents its token, and another holder commits in between.
+// Checks docs/guarantees.md#a-fence-loses-no-update.
 func TestMariaDBRefusesASnapshotThatMissesACommit(t *testing.T) {
 	t.Parallel()
 	d := newMariaDB(t)

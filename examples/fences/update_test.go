@@ -31,10 +31,11 @@ type store struct {
 
 // The former holder tries to write between its successor's read and write. The store must either reject that write, or
 // make the successor's read wait for it.
+// Checks docs/guarantees.md#a-fence-loses-no-update.
 func TestNoAcceptedUpdateIsLost(t *testing.T) {
 	stores := map[string]func(*testing.T) store{
 		"Deposit": func(t *testing.T) store { return postgresStore(t, fences.Deposit) },
-		"README":  func(t *testing.T) store { return postgresStore(t, depositAsInReadme) },
+		"README":  func(t *testing.T) store { return postgresStore(t, depositAsInGuide) },
 		"Redis":   redisStore,
 	}
 	for name, newStore := range stores {
@@ -145,8 +146,8 @@ func (h *holder) wait() error { return <-h.result }
 
 type depositFunc func(ctx context.Context, locks *redlatch.Provider, db *pgxpool.Pool, id, amount int64) error
 
-// depositAsInReadme ends with the README's example.
-func depositAsInReadme(ctx context.Context, locks *redlatch.Provider, db *pgxpool.Pool, id, amount int64) error {
+// depositAsInGuide ends with the guide's example.
+func depositAsInGuide(ctx context.Context, locks *redlatch.Provider, db *pgxpool.Pool, id, amount int64) error {
 	update := func(ctx context.Context, tx pgx.Tx) error {
 		var balance int64
 		if err := tx.QueryRow(ctx, "SELECT balance FROM accounts WHERE id = $1", id).Scan(&balance); err != nil {

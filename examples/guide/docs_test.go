@@ -51,30 +51,32 @@ func goBlocks(t *testing.T, document string) (blocks []string) {
 	for _, match := range goBlock.FindAllStringSubmatch(readFile(t, repoRoot, document), -1) {
 		blocks = append(blocks, match[1])
 	}
-	if len(blocks) == 0 {
-		t.Fatalf("%s has no Go code", document)
-	}
 	return blocks
 }
 
 func TestDocumentsQuoteCompiledCode(t *testing.T) {
 	packages := map[string][]string{
 		"docs/adapters.md":          {"conformance/internal/example", "conformance/redistest", "tests/servers"},
-		"docs/clients.md":           {"adapters/*", "tests/servers"},
+		"docs/clients.md":           {"tests/servers"},
 		"docs/guide.md":             {"examples/guide", "examples/fences"},
-		"docs/migrate.md":           {"examples/migrate"},
-		"docs/monitoring.md":        {"examples/monitoring"},
+		"docs/owned-locks.md":       {"examples/guide", "examples/fences"},
 		"docs/testing-your-code.md": {"examples/guide"},
-		"docs/troubleshooting.md":   {"examples/guide"},
 	}
 	unindent := strings.NewReplacer("\t", "").Replace
 
-	for document, dirs := range packages {
+	for _, path := range glob(t, "docs/*.md") {
+		document := "docs/" + filepath.Base(path)
+		dirs := packages[document]
+
 		var source string
 		for _, dir := range dirs {
 			source += unindent(readPackage(t, dir))
 		}
-		for _, block := range goBlocks(t, document) {
+		blocks := goBlocks(t, document)
+		if len(dirs) > 0 && len(blocks) == 0 {
+			t.Errorf("%s has no Go code", document)
+		}
+		for _, block := range blocks {
 			if !strings.Contains(source, unindent(block)) {
 				t.Errorf("%s shows code that is not in %s:\n%s", document, dirs, block)
 			}
@@ -101,42 +103,52 @@ func TestLinksHaveTargets(t *testing.T) {
 	}
 }
 
-func TestCitedTestsExist(t *testing.T) {
-	var tests strings.Builder
-	for _, dirs := range []string{"", "*/", "*/*/", "*/*/*/"} {
-		for _, path := range glob(t, dirs+"*_test.go") {
-			tests.WriteString(readFile(t, path))
+// readAllCode returns the repository's Go files that match pattern, which has no directory, by their paths.
+func readAllCode(t *testing.T, pattern string) map[string]string {
+	files := map[string]string{}
+	for _, dirs := range []string{"", "*/", "*/*/", "*/*/*/", "*/*/*/*/"} {
+		for _, path := range glob(t, dirs+pattern) {
+			files[path] = readFile(t, path)
+		}
+	}
+	return files
+}
+
+func TestEachGuaranteeHasATest(t *testing.T) {
+	claim := regexp.MustCompile(`(?m)^// Checks docs/guarantees\.md#([\w-]+)\.\nfunc (?:Test|Fuzz)`)
+	isChecked := map[string]bool{}
+	for _, source := range readAllCode(t, "*_test.go") {
+		for _, match := range claim.FindAllStringSubmatch(source, -1) {
+			isChecked[match[1]] = true
 		}
 	}
 
-	citation := regexp.MustCompile("`((?:Test|Fuzz)\\w+)`")
-	for _, document := range []string{"docs/guarantees.md", "docs/safety.md"} {
-		matches := citation.FindAllStringSubmatch(readFile(t, repoRoot, document), -1)
-		if len(matches) == 0 {
-			t.Errorf("%s cites no test", document)
-		}
-		for _, match := range matches {
-			if !strings.Contains(tests.String(), "\nfunc "+match[1]+"(") {
-				t.Errorf("%s cites %s, which does not exist", document, match[1])
-			}
+	headings := regexp.MustCompile(`(?m)^### .*\n`).FindAllString(readFile(t, repoRoot, "docs/guarantees.md"), -1)
+	if len(headings) == 0 {
+		t.Fatal("docs/guarantees.md has no guarantees")
+	}
+	for _, guarantee := range anchors(strings.Join(headings, "")) {
+		if !isChecked[guarantee] {
+			t.Errorf("no test's comment ends with \"Checks docs/guarantees.md#%s.\"", guarantee)
 		}
 	}
 }
 
-// Error messages, comments and doctor name procedures by their anchors.
-func TestProceduresThatCodeNamesExist(t *testing.T) {
-	reference := regexp.MustCompile(`(docs/[\w-]+\.md)#([\w-]+)`)
-	dirs := []string{"admin", "adapters/*", "conformance", "core", "core/internal/*", "cmd/redlatch/internal/*", "owned"}
-	for _, dir := range dirs {
-		matches := reference.FindAllStringSubmatch(readPackage(t, dir), -1)
-		if len(matches) == 0 {
-			t.Errorf("%s names no procedure", dir)
-		}
-		for _, match := range matches {
-			if page, anchor := match[1], match[2]; !slices.Contains(anchors(readFile(t, repoRoot, page)), anchor) {
-				t.Errorf("%s: %s has no heading #%s", dir, page, anchor)
+// Error messages, comments and doctor name pages and their headings.
+func TestPagesThatCodeNamesExist(t *testing.T) {
+	reference := regexp.MustCompile(`(docs/[\w-]+\.md)(?:#([\w-]+))?`)
+	checked := 0
+	for path, source := range readAllCode(t, "*.go") {
+		for _, match := range reference.FindAllStringSubmatch(source, -1) {
+			checked++
+			page, anchor := match[1], match[2]
+			if headings := anchors(readFile(t, repoRoot, page)); anchor != "" && !slices.Contains(headings, anchor) {
+				t.Errorf("%s: %s has no heading #%s", path, page, anchor)
 			}
 		}
+	}
+	if checked == 0 {
+		t.Error("no code names a page")
 	}
 }
 

@@ -1,5 +1,5 @@
-// Package guide has the code that docs/guide.md and docs/troubleshooting.md show, and that docs/testing-your-code.md
-// tests. Its tests run that code, and check that the documents show nothing else.
+// Package guide has the code that the guide and other pages in docs show or link to. Its tests run that code, and check
+// the pages' code and links.
 package guide
 
 import (
@@ -56,6 +56,7 @@ func compactIfIdle(ctx context.Context, locks *redlatch.Provider, compact Work) 
 	return lease.Run(ctx, compact)
 }
 
+// rebuildIndex uses a fixed TTL. If you compute one, keep it positive, because 0 turns automatic extension back on.
 func rebuildIndex(ctx context.Context, index *redlatch.Mutex, rebuild Work) error {
 	fixed := index.With(redlatch.LockOptions{TTL: 2 * time.Second})
 	return redlatch.DoWithLease(ctx, fixed, func(ctx context.Context, lease *redlatch.Lease) error {
@@ -71,6 +72,11 @@ func printJob(ctx context.Context, locks *redlatch.Provider, printOn func(contex
 	return redlatch.DoWithLease(ctx, printers.Locker(), func(ctx context.Context, permit *redlatch.Lease) error {
 		return printOn(ctx, permit.Slot()) // 0, 1 or 2, and different for each holder
 	})
+}
+
+func readCatalog(ctx context.Context, locks *redlatch.Provider, read Work) error {
+	catalog := locks.RWMutex("catalog")              // many readers, or one writer
+	return redlatch.Do(ctx, catalog.RLocker(), read) // to write, pass catalog itself
 }
 
 func renderReport(ctx context.Context, locks *redlatch.Provider, render func(context.Context, int64) error) error {
@@ -100,8 +106,8 @@ func endDeployment(ctx context.Context, locks *redlatch.Provider, runID string) 
 func runScheduler(ctx context.Context, locks *redlatch.Provider, schedule Work) error {
 	return election.Run(ctx, locks.Mutex("scheduler"), func(ctx context.Context, _ *redlatch.Lease) error {
 		if err := schedule(ctx); err != nil && !errors.Is(err, ctx.Err()) {
-			slog.Error("the scheduler failed", "error", err)
-			select { // pauses before the next leader tries
+			slog.Error("the scheduler failed", "error", err) // alert on this: a permanent error repeats forever
+			select {                                         // pauses before the next leader tries
 			case <-ctx.Done():
 			case <-time.After(time.Second):
 			}
@@ -110,7 +116,8 @@ func runScheduler(ctx context.Context, locks *redlatch.Provider, schedule Work) 
 	})
 }
 
-// runEvery runs the job once per period among all the replicas that call it, until ctx ends.
+// runEvery runs the job once per period among all the replicas that call it, until ctx ends. A time.Ticker would
+// count from each replica's start, and so run the job too often.
 func runEvery(ctx context.Context, mutex *redlatch.Mutex, period time.Duration, job Work) {
 	for {
 		tick := time.Now().Truncate(period).Add(period) // the same on every replica
@@ -151,7 +158,9 @@ func isRunning(ctx context.Context, mutex *redlatch.Mutex) (bool, error) {
 	return slices.ContainsFunc(state.Holders, func(h admin.Holder) bool { return h.HasQuorum && !h.Released }), nil
 }
 
-// lockWhenIdle lets all other waiters go first, for up to a minute.
+// lockWhenIdle lets all other waiters go first, for up to a minute. It relies on TryLock being refused while anyone is
+// queued. Use it for only one worker in each process. That worker must hold no other lock, and the other waiters must
+// use another provider. If the lock is never idle, the worker gets it only once a minute.
 func lockWhenIdle(ctx context.Context, lock redlatch.Locker) (*redlatch.Lease, error) {
 	for start := time.Now(); time.Since(start) < time.Minute; {
 		lease, err := lock.TryLock(ctx)

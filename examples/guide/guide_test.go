@@ -143,6 +143,21 @@ func TestConcurrentPrintJobsGetDifferentPrinters(t *testing.T) {
 	})
 }
 
+func TestCatalogAdmitsAnotherReaderButNoWriter(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		locks := redlatchtest.New(t, nil)
+		err := readCatalog(t.Context(), locks, func(ctx context.Context) error {
+			if _, err := locks.RWMutex("catalog").TryLock(ctx); !errors.Is(err, redlatch.ErrNotAcquired) {
+				t.Errorf("a writer got %v, want ErrNotAcquired", err)
+			}
+			return readCatalog(t.Context(), locks, func(context.Context) error { return nil })
+		})
+		if err != nil {
+			t.Error(err)
+		}
+	})
+}
+
 func TestReportIsRenderedUnderBothLocks(t *testing.T) {
 	withTwoProcesses(t, func(t *testing.T, a, b *redlatch.Provider, node *redlatchtest.Node) {
 		err := renderReport(t.Context(), a, func(ctx context.Context, token int64) error {

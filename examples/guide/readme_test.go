@@ -18,31 +18,19 @@ import (
 
 const modulePath = "github.com/redlatch/redlatch"
 
-// TestReadmeCodeRuns builds each block of Go code in a module of its own, as a new user would, and runs it against
-// servers that take the place of localhost:6379 to 6381. It must exit with status 0.
-//
-// A block is either a whole program, or statements that become the body of the function in fragmentProgram. The one
-// that needs PostgreSQL is run by the tests of package fences instead.
+// TestReadmeCodeRuns builds the README's program in a module of its own, as a new user would, and runs it against a
+// server that takes the place of localhost:6379.
 func TestReadmeCodeRuns(t *testing.T) {
-	for i, source := range goBlocks(t, "README.md") {
-		t.Run(fmt.Sprint(i+1), func(t *testing.T) {
-			t.Parallel()
-			if strings.Contains(source, "fence.Pgx") {
-				unindent := strings.NewReplacer("\t", "").Replace
-				if !strings.Contains(unindent(readPackage(t, "examples/fences")), unindent(source)) {
-					t.Errorf("README.md shows code that is not in examples/fences:\n%s", source)
-				}
-				return
-			}
+	t.Parallel()
+	blocks := goBlocks(t, "README.md")
+	if len(blocks) != 1 {
+		t.Fatalf("README.md has %d blocks of Go code, but this test runs exactly one", len(blocks))
+	}
+	source := strings.ReplaceAll(blocks[0], "localhost:6379", redistest.Start(t, 1, nil)[0].Addr())
 
-			if !strings.HasPrefix(source, "package main\n") {
-				source = fmt.Sprintf(fragmentProgram, source)
-			}
-			for i, server := range redistest.Start(t, 3, nil) {
-				source = strings.ReplaceAll(source, fmt.Sprint("localhost:", 6379+i), server.Addr())
-			}
-			runProgram(t, source)
-		})
+	dir := writeModule(t, map[string]string{"main.go": source})
+	if out := runIn(t, dir, "go", "run", "-mod=mod", "."); !strings.Contains(out, "only one process") {
+		t.Errorf("the work has not run:\n%s", out)
 	}
 }
 
@@ -86,56 +74,6 @@ var (
 	server http.Server
 )
 `
-
-// A fragment either returns the result of running work, or declares its own locks and err.
-const fragmentProgram = `package main
-
-import (
-	"context"
-	"errors"
-	"fmt"
-	"log"
-	"time"
-
-	"github.com/redis/go-redis/v9"
-
-	"github.com/redlatch/redlatch"
-	"github.com/redlatch/redlatch/adapters/goredis"
-)
-
-var (
-	client1 = redis.NewClient(&redis.Options{Addr: "localhost:6379"})
-	client2 = redis.NewClient(&redis.Options{Addr: "localhost:6380"})
-	client3 = redis.NewClient(&redis.Options{Addr: "localhost:6381"})
-
-	locks, err = redlatch.New(nil, goredis.New(client1))
-
-	_, _, _ = errors.Is, fmt.Errorf, time.Second // not every fragment uses these packages
-)
-
-func fragment(ctx context.Context, work func(context.Context) error) error {
-	%s
-	if err != nil {
-		return err
-	}
-	return redlatch.Do(ctx, locks.Mutex("report"), work)
-}
-
-func main() {
-	ran := false
-	err := fragment(context.Background(), func(context.Context) error { ran = true; return nil })
-	if err != nil || !ran {
-		log.Fatalf("error: %%v; the work ran: %%v", err, ran)
-	}
-}
-`
-
-func runProgram(t *testing.T, source string) {
-	dir := writeModule(t, map[string]string{"main.go": source})
-	program := filepath.Join(dir, "program.exe")
-	runIn(t, dir, "go", "build", "-mod=mod", "-ldflags=-s -w", "-o", program)
-	runIn(t, dir, program)
-}
 
 // writeModule writes a module with the given sources, by file name, and returns its folder.
 func writeModule(t *testing.T, files map[string]string) string {

@@ -1,6 +1,6 @@
 package guide
 
-// docs/testing-your-code.md shows these tests.
+// docs/testing-your-code.md shows or links to these tests.
 
 import (
 	"context"

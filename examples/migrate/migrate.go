@@ -1,4 +1,4 @@
-// Package migrate has the code that docs/migrate.md shows.
+// Package migrate has the code that docs/migrate.md links to.
 package migrate
 
 import (

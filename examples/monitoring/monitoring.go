@@ -1,4 +1,4 @@
-// Package monitoring has the setup that docs/monitoring.md shows. Its tests run a service with it, and check the
+// Package monitoring has the setup that docs/monitoring.md links to. Its tests run a service with it, and check the
 // alerts and the dashboard of contrib/redlatchotel against what Prometheus sees of that service.
 package monitoring
 

@@ -42,6 +42,7 @@ func TestSiblingPrefix(t *testing.T) {
 }
 
 // FuzzSplit checks that a sibling is in its key's slot, is reserved, and leads back to its key and no other.
+// Checks docs/guarantees.md#locks-keep-to-their-own-keys.
 func FuzzSplit(f *testing.F) {
 	seeds := []string{"", "a", "a{a}", "{a}", "a}b", "a{b", "{}", "{}{1}", "{{a}}", "a|", "{a}|", "a:redlatch"}
 	for _, key := range seeds {

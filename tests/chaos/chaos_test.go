@@ -70,6 +70,7 @@ func TestChaos(t *testing.T) {
 }
 
 // A server that restarts without its data would grant locks that others still hold, if it were not for the guard.
+// Checks docs/guarantees.md#with-restartguard-a-node-may-lose-its-data.
 func TestRestartGuardSurvivesDataLoss(t *testing.T) {
 	testDeployment(t, func(t *testing.T, round int) *deployment {
 		d := independentServers(3)(t, round)

@@ -18,7 +18,7 @@
 //   - Sentinel fails over, with or without killing the primary. The clients set Options.MinReplicas.
 //   - A cluster migrates the slots of the locks.
 //
-// None of these breaks an assumption of docs/safety.md, so there must be no violation.
+// None of these breaks an assumption of docs/guarantees.md, so there must be no violation.
 //
 // # Checks
 //

@@ -158,10 +158,10 @@ func TestRueidisServiceStartsWhileANodeIsDown(t *testing.T) {
 
 func TestFailoverTestsUseTheDocumentedSettings(t *testing.T) {
 	for typeName, files := range map[string][]string{
-		"redis.Options":          {"README.md", "docs/clients.md", "adapters/goredis/example_test.go"},
+		"redis.Options":          {"README.md", "adapters/goredis/example_test.go"},
 		"redis.FailoverOptions":  {"adapters/goredis/doc.go"},
-		"redis.Pool":             {"docs/clients.md", "adapters/redigo/example_test.go"},
-		"rueidis.ClientOption":   {"docs/clients.md", "adapters/rueidis/example_test.go"},
+		"redis.Pool":             {"adapters/redigo/example_test.go"},
+		"rueidis.ClientOption":   {"adapters/rueidis/example_test.go"},
 		"rueidis.SentinelOption": {"adapters/rueidis/doc.go"},
 		"valkey.SentinelOption":  {"adapters/valkeygo/doc.go"},
 		"valkey.ClientOption":    {"adapters/valkeygo/example_test.go"},

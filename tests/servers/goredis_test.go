@@ -92,6 +92,7 @@ func addKeyPrefix(commands ...string) func(context.Context, redis.Cmder) {
 
 // go-redis has no option for a key prefix, so applications add one in a hook, and such hooks are often
 // incomplete. Whatever a hook does, it must do it to every call of a lock.
+// Checks docs/guarantees.md#locks-keep-to-their-own-keys.
 func TestKeyPrefixingHookCannotSplitLock(t *testing.T) {
 	t.Parallel()
 	s := startServer(t)

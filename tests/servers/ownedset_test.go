@@ -69,6 +69,7 @@ func TestOwnedSetSpansTheShardsOfACluster(t *testing.T) {
 }
 
 // Each process exits as soon as Shutdown has returned, which is at a random moment in its calls.
+// Checks docs/guarantees.md#an-owned-set-is-whole-or-free.
 func TestShutdownLeavesEachOwnedSetWholeOrFree(t *testing.T) {
 	t.Parallel()
 	const processes, callsEach, setSize = 30, 8, 10

@@ -7,7 +7,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -208,45 +207,6 @@ func TestProcedureTurnOnPersistence(t *testing.T) {
 
 	server.restart(t)
 	h.mustStillHold(t, goRedisClient.connect(t, nil, server.endpoint()))
-}
-
-func TestProcedureRotateAPassword(t *testing.T) {
-	t.Parallel()
-	user := "user redlatch on >old " + strings.Join(slices.Concat(readACLDoc(t).rights, []string{"+ping"}), " ")
-	aclFile := filepath.Join(t.TempDir(), "users.acl")
-	writeLines(t, aclFile, user)
-	primary := startConfiguredServer(t, user, "appendonly yes", "appendfsync always")
-	replica := startConfiguredServer(t, "aclfile "+aclFile)
-	replica.follow(t, primary.server)
-
-	connectWith := func(password string) func() *redlatch.Provider {
-		e := primary.endpoint()
-		e.Username, e.Password = "redlatch", password
-		return connectInTurn(t, []client{goRedisClient, redigoClient}, &redlatch.Options{KeyPrefix: aclKeyPrefix}, e)
-	}
-	changeAndSave := func(rule string) {
-		primary.do(t, "ACL", "SETUSER", "redlatch", rule)
-		primary.do(t, "CONFIG", "REWRITE")
-		replica.do(t, "ACL", "SETUSER", "redlatch", rule)
-		replica.do(t, "ACL", "SAVE")
-	}
-	s := startService(t, connectWith("old"))
-
-	changeAndSave(">new")        // 1 and 2
-	s.Deploy(connectWith("new")) // 3
-	changeAndSave("<old")        // 5
-	s.Finish(service.Interruptions{})
-
-	for _, server := range []*configuredServer{primary, replica} {
-		server.restart(t)
-		for password, isValid := range map[string]bool{"old": false, "new": true} {
-			c := redis.NewClient(&redis.Options{Addr: server.Addr(), Username: "redlatch", Password: password})
-			if err := c.Ping(t.Context()).Err(); (err == nil) != isValid {
-				t.Errorf("after a restart of %s, the %s password gives the error %v", server.Addr(), password, err)
-			}
-			c.Close()
-		}
-	}
 }
 
 // A configuredServer is a redis-server with a configuration file, which those of package redistest lack.

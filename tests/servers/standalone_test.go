@@ -105,6 +105,7 @@ func TestRestartGuardOutlastsForgottenLeases(t *testing.T) {
 
 // A server that has reached maxmemory rejects new locks, but everything that is already in progress must be
 // able to finish.
+// Checks docs/guarantees.md#a-lease-survives-an-outage.
 func TestFullServerKeepsLeasesAndWaiters(t *testing.T) {
 	t.Parallel()
 	forEachImage(t, func(t *testing.T, config *redistest.Config) {

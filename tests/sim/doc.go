@@ -13,7 +13,8 @@
 // This package's TestSimulation runs package workload on such clusters. Each seed determines a plan (plan_test.go):
 // the number of nodes and clients, their options, the load, and the faults. A run has three parts:
 //
-//  1. Faults happen at random, within the assumptions of docs/safety.md (inject_test.go). Every safety rule must hold.
+//  1. Faults happen at random, within the assumptions of docs/guarantees.md (inject_test.go). Every safety rule
+//     must hold.
 //  2. After their effects have passed, there is a calm period. No call may fail, no lease may be lost, and waiters
 //     must be served promptly and fairly (bounds_test.go).
 //  3. The clients stop. No lock, subscription or goroutine may be left, and all other keys must expire.

@@ -45,6 +45,7 @@ func useOneProcessor(t *testing.T) {
 	})
 }
 
+// Checks docs/guarantees.md#one-holder-at-a-time.
 func TestSimulation(t *testing.T) {
 	useOneProcessor(t)
 	log := openLog(t)

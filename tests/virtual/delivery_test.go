@@ -14,6 +14,7 @@ import (
 )
 
 // Each kind of call runs twice, because the client retries or because the library does after losing the reply.
+// Checks docs/guarantees.md#late-requests-do-no-harm.
 func TestEveryCallMayRunTwice(t *testing.T) {
 	for name, repeat := range map[string]struct {
 		times int
@@ -62,6 +63,7 @@ func TestWaiterKeepsItsPositionIfItsFirstCallRunsTwice(t *testing.T) {
 	}, 1)
 }
 
+// Checks docs/guarantees.md#a-loss-is-reported.
 func TestOwnRetryOfAReleaseIsNotALoss(t *testing.T) {
 	for name, lose := range map[string]fault{
 		"connection breaks": breakAfterRunning,
@@ -83,6 +85,7 @@ func TestOwnRetryOfAReleaseIsNotALoss(t *testing.T) {
 	}
 }
 
+// Checks docs/guarantees.md#a-loss-is-reported.
 func TestReleaseReportsALockThatWasMissing(t *testing.T) {
 	runAllKinds(t, func(w *world, k kind) {
 		w.allowsOverlap = true
@@ -98,6 +101,7 @@ func TestReleaseReportsALockThatWasMissing(t *testing.T) {
 	})
 }
 
+// Checks docs/guarantees.md#late-requests-do-no-harm.
 func TestLateCallsDoNotAffectTheNextHolder(t *testing.T) {
 	runAllKinds(t, func(w *world, k kind) {
 		former := w.newProcess()
@@ -120,6 +124,7 @@ func TestLateCallsDoNotAffectTheNextHolder(t *testing.T) {
 	})
 }
 
+// Checks docs/guarantees.md#one-holder-at-a-time.
 func TestLateExtensionDoesNotResurrectTheLock(t *testing.T) {
 	runAllKinds(t, func(w *world, k kind) {
 		p := w.newProcess()
@@ -136,6 +141,7 @@ func TestLateExtensionDoesNotResurrectTheLock(t *testing.T) {
 	})
 }
 
+// Checks docs/guarantees.md#a-ttl-changes-only-on-request.
 func TestLateCallsNeverShortenTheTTL(t *testing.T) {
 	runAllKinds(t, func(w *world, k kind) {
 		p := w.newProcess()
@@ -152,6 +158,7 @@ func TestLateCallsNeverShortenTheTTL(t *testing.T) {
 	})
 }
 
+// Checks docs/guarantees.md#nothing-is-left-behind.
 func TestCanceledAttemptLeavesNothingBehind(t *testing.T) {
 	for name, delay := range map[string]fault{"request": delayRequest(50 * ms), "reply": delayReply(50 * ms)} {
 		t.Run("slow "+name, func(t *testing.T) {
@@ -282,6 +289,7 @@ func TestFailedReleaseIsRetriedInTheBackground(t *testing.T) {
 }
 
 // A program may exit as soon as Do has returned, as it does after SIGTERM.
+// Checks docs/guarantees.md#nothing-is-left-behind.
 func TestLockIsFreeWhenDoReturnsAfterItsContextHasEnded(t *testing.T) {
 	runAllKinds(t, func(w *world, k kind) {
 		for _, opts := range []redlatch.LockOptions{{}, {TTL: time.Hour}} {

@@ -240,6 +240,7 @@ func isLost(lease *redlatch.Lease) bool {
 // A doFunc has the signature of Do.
 type doFunc func(ctx context.Context, l redlatch.Locker, fn func(context.Context) error) error
 
+// Checks docs/guarantees.md#errors-say-what-happened.
 func TestDoOutcomes(t *testing.T) {
 	t.Run("Do", func(t *testing.T) { testOutcomes(t, redlatch.Do) })
 	t.Run("DoWithLease", func(t *testing.T) {

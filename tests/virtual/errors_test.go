@@ -37,6 +37,7 @@ var nodeErrors = []struct {
 	{"NOPERM", replyWith(sim.ReplyError("NOPERM this user has no permissions to run the 'evalsha' command")), false},
 }
 
+// Checks docs/guarantees.md#errors-say-what-happened.
 func TestFailingNodesAreNotMistakenForContention(t *testing.T) {
 	for _, tt := range nodeErrors {
 		t.Run(tt.name, func(t *testing.T) {

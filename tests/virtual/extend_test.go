@@ -185,6 +185,7 @@ func TestOwnedLockIsNotRepaired(t *testing.T) {
 	})
 }
 
+// Checks docs/guarantees.md#a-ttl-changes-only-on-request.
 func TestLateCopyOfAnOlderExtendChangesNothing(t *testing.T) {
 	runAllKinds(t, func(w *world, k kind) {
 		p := w.newProcess()

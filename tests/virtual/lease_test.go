@@ -18,6 +18,7 @@ import (
 // validity is how long a lease with the default Expiry lasts. RedLock allows 1% plus 2 ms for drift.
 const validity = expiry - 302*ms
 
+// Checks docs/guarantees.md#one-holder-at-a-time.
 func TestValidityCountsFromBeforeTheRequest(t *testing.T) {
 	runAllKinds(t, func(w *world, k kind) {
 		p := w.newProcess()
@@ -38,6 +39,7 @@ func TestValidityCountsFromBeforeTheRequest(t *testing.T) {
 }
 
 // The second node of the majority replies only to a retransmission, so its copy of the lock is younger.
+// Checks docs/guarantees.md#one-holder-at-a-time.
 func TestValidityCountsFromTheOldestRequestOfTheMajority(t *testing.T) {
 	run(t, 3, func(w *world) {
 		p := w.newProcess()
@@ -56,6 +58,7 @@ func TestValidityCountsFromTheOldestRequestOfTheMajority(t *testing.T) {
 	})
 }
 
+// Checks docs/guarantees.md#one-holder-at-a-time.
 func TestDeadlineMovesOnlyWhenAMajorityHasConfirmed(t *testing.T) {
 	run(t, 3, func(w *world) {
 		p := w.newProcess()
@@ -96,6 +99,7 @@ func TestGrantThatArrivesAfterASuspensionIsRejected(t *testing.T) {
 
 // The holder is cut off at various points between extensions and during them. The world fails the test
 // if two leases overlap.
+// Checks docs/guarantees.md#the-holder-stops-first.
 func TestPartitionedHolderStopsBeforeTheNextOneStarts(t *testing.T) {
 	runAllKinds(t, func(w *world, k kind) {
 		opts := rarelyPolls
@@ -125,6 +129,7 @@ func TestPartitionedHolderStopsBeforeTheNextOneStarts(t *testing.T) {
 	})
 }
 
+// Checks docs/guarantees.md#one-holder-at-a-time.
 func TestExtensionConfirmedAfterTheDeadlineDoesNotReviveTheLease(t *testing.T) {
 	runOn1And3(t, func(w *world) {
 		p := w.newProcess()
@@ -144,6 +149,7 @@ func TestExtensionConfirmedAfterTheDeadlineDoesNotReviveTheLease(t *testing.T) {
 	})
 }
 
+// Checks docs/guarantees.md#a-stopping-holder-keeps-its-lock.
 func TestHolderKeepsTheLockAfterItsDeadlineUntilItReleases(t *testing.T) {
 	for name, missDeadline := range map[string]func(*process){
 		"clock step":   func(p *process) { p.machine.Step(time.Minute) },
@@ -183,6 +189,7 @@ func TestReleaseAfterTheDeadlineDoesNotWaitForUnreachableNodes(t *testing.T) {
 }
 
 // While a machine is suspended, its monotonic clock stops, so afterwards only its wall clock has moved.
+// Checks docs/guarantees.md#the-holder-stops-first.
 func TestLeaseEndsAfterASuspension(t *testing.T) {
 	runNamed(t, "when the lease is checked", 1, func(w *world) {
 		p := w.newProcess()
@@ -206,6 +213,7 @@ func TestLeaseEndsAfterASuspension(t *testing.T) {
 	})
 }
 
+// Checks docs/guarantees.md#the-holder-stops-first.
 func TestSettingTheWallClockBackDoesNotProlongALease(t *testing.T) {
 	run(t, 1, func(w *world) {
 		p := w.newProcess()
@@ -232,6 +240,7 @@ func TestSettingTheWallClockBackDoesNotReviveADeadline(t *testing.T) {
 	})
 }
 
+// Checks docs/guarantees.md#the-holder-stops-first.
 func TestContextsEndBeforeTheReleaseIsSent(t *testing.T) {
 	runAllKinds(t, func(w *world, k kind) {
 		p := w.newProcess()
@@ -257,6 +266,7 @@ func TestContextsEndBeforeTheReleaseIsSent(t *testing.T) {
 
 // Within a process the lock can change hands without a round trip, so a context that ended even slightly late
 // would overlap the next holder.
+// Checks docs/guarantees.md#the-holder-stops-first.
 func TestContextsEndBeforeTheNextGoroutineGetsTheLock(t *testing.T) {
 	run(t, 1, func(w *world) {
 		p := w.newProcess()
@@ -279,6 +289,7 @@ func TestContextsEndBeforeTheNextGoroutineGetsTheLock(t *testing.T) {
 	})
 }
 
+// Checks docs/guarantees.md#a-free-lock-reaches-a-waiter.
 func TestWaiterGetsACrashedHoldersLockWhenItExpires(t *testing.T) {
 	runAllKinds(t, func(w *world, k kind) {
 		crashed := w.newProcess()
@@ -333,6 +344,7 @@ func TestLeaseIsLostAtTheFirstExtensionThatFindsItMissing(t *testing.T) {
 	})
 }
 
+// Checks docs/guarantees.md#a-lease-survives-an-outage.
 func TestLeaseSurvivesAnOutageThatEndsBeforeItsDeadline(t *testing.T) {
 	for name, failure := range map[string]fault{
 		"refused": failWith(errRefused),

@@ -131,6 +131,7 @@ func reuseOwnerAndData(
 }
 
 // In each case, the process has an observer and a slow third node. Neither may ever see a request's overwritten memory.
+// Checks docs/guarantees.md#locks-keep-to-their-own-keys.
 func TestCallerMayReuseItsMemory(t *testing.T) {
 	for name, test := range map[string]func(w *world, p *process){
 		"Mutex":   reuseName(mutex, func(p *process, name string) redlatch.Locker { return p.Mutex(name) }),

@@ -200,6 +200,7 @@ func TestLockAsksAgainAfterAPause(t *testing.T) {
 	}, 1, 3)
 }
 
+// Checks docs/guarantees.md#errors-say-what-happened.
 func TestOutageOnABusyLockIsNotContention(t *testing.T) {
 	runKinds(t, withOwnedLock, func(w *world, k kind) {
 		w.lock(k.rival(w.newProcess()))

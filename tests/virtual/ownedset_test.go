@@ -127,6 +127,7 @@ func TestOwnedSetHasSameOwnerOnlyIfEveryMemberIsHeld(t *testing.T) {
 }
 
 // The first call fails after its commit, and its releases arrive after the retry has begun.
+// Checks docs/guarantees.md#an-owned-set-is-whole-or-free.
 func TestRetryReliesOnAnOwnedSetOnlyIfNoMemberIsUndone(t *testing.T) {
 	for name, losesMember := range map[string]bool{"all are confirmed": false, "one is undone first": true} {
 		t.Run(name, func(t *testing.T) {
@@ -155,6 +156,7 @@ func TestRetryReliesOnAnOwnedSetOnlyIfNoMemberIsUndone(t *testing.T) {
 }
 
 // The fault hits only c, which another provider acquires.
+// Checks docs/guarantees.md#an-owned-set-is-whole-or-free.
 func TestOwnedSetThatFailsLeavesNothingBehind(t *testing.T) {
 	vanish := func(w *world) fault { return before(func() { w.doAll("DEL", "c") }) }
 	for name, tt := range map[string]struct {
@@ -397,6 +399,7 @@ func TestOwnedSetWaitsIfAMemberHasTheWrongTypeOnAMinority(t *testing.T) {
 }
 
 // If callers gave way to each other, they would need many more attempts, or never finish.
+// Checks docs/guarantees.md#an-owned-set-is-whole-or-free.
 func TestOwnersOfOverlappingSetsAllFinish(t *testing.T) {
 	const callers, rounds = 8, 2
 	for _, sets := range [][]string{{"abcdef", "fedcba"}, {"ab", "bc", "ca"}, {"da", "b", "cb", "dcba"}} {

@@ -37,6 +37,7 @@ func (o *ownerWaiter) acquired(limit time.Duration) owned.Record {
 }
 
 // These waiters rarely poll, so each hand-over depends on a notification.
+// Checks docs/guarantees.md#processes-take-turns.
 func TestOwnersAndMutexUsersAreServedInOrderOfArrival(t *testing.T) {
 	runOn1And3(t, func(w *world) {
 		p := w.newProcess()
@@ -299,6 +300,7 @@ func TestWaitingOwnerEmitsOnlyTheEventOfItsCall(t *testing.T) {
 
 // Late copies of a waiter's requests join the queue again and claim their turn, after a later holder has had a
 // higher token. The lock has expired, so the nodes have no record of a release.
+// Checks docs/guarantees.md#an-owned-lock-never-gets-an-old-token.
 func TestDelayedWaiterDoesNotRestoreAnOldToken(t *testing.T) {
 	runOn1And3(t, func(w *world) {
 		p := w.newProcess()

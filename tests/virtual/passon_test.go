@@ -84,6 +84,7 @@ func runCohortEndings(t *testing.T, test func(w *world, c *cohort, end func())) 
 	}
 }
 
+// Checks docs/guarantees.md#a-loss-is-reported.
 func TestReleaseThatPassesTheLockOnReportsItsLoss(t *testing.T) {
 	runCohortEndings(t, func(w *world, c *cohort, end func()) {
 		c.loseLock()
@@ -130,6 +131,7 @@ func TestOutageDelaysAReleaseThatPassesTheLockOnLikeAnyOther(t *testing.T) {
 	})
 }
 
+// Checks docs/guarantees.md#a-loss-is-reported.
 func TestLeasesShareOnlyACheckThatStartsAfterTheyHaveEnded(t *testing.T) {
 	runOn1And3(t, func(w *world) {
 		c := w.newCohort()

@@ -20,6 +20,7 @@ func (w *world) startTrouble(trouble sim.Fault) (end func()) {
 	return func() { w.eachNode(func(n *node) { n.StopRejecting(trouble) }) }
 }
 
+// Checks docs/guarantees.md#a-lease-survives-an-outage.
 func TestHoldersAndWaitersCarryOnWhenTheNodesAreFull(t *testing.T) {
 	runAllKinds(t, func(w *world, k kind) {
 		opts := redlatch.Options{Expiry: 3 * time.Second}
@@ -130,6 +131,7 @@ func (w *world) wantGuardMismatch(l redlatch.Locker) {
 }
 
 // A server reports its uptime in whole seconds, so the test restarts it at several points within a second.
+// Checks docs/guarantees.md#with-restartguard-a-node-may-lose-its-data.
 func TestRestartedNodeGrantsNothingUntilTheGuardIsOver(t *testing.T) {
 	const guard = 10 * time.Second
 	runAllKinds(t, func(w *world, k kind) {
@@ -279,6 +281,7 @@ func (w *world) newReplicatedProcess() (p *process, primaries []*replicatedConn)
 	return p, primaries
 }
 
+// Checks docs/guarantees.md#with-minreplicas-a-failover-loses-no-lease.
 func TestGrantWithoutEnoughReplicasIsUndone(t *testing.T) {
 	runAllKinds(t, func(w *world, k kind) {
 		p, primaries := w.newReplicatedProcess()

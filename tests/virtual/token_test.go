@@ -43,6 +43,7 @@ func (w *world) nextToken(l redlatch.Locker, last int64) int64 {
 	return token
 }
 
+// Checks docs/guarantees.md#fencing-tokens-rise.
 func TestTokensRiseWhateverTheClientsClocksShow(t *testing.T) {
 	runKinds(t, fencedKinds, func(w *world, k kind) {
 		const twoDays = 48 * time.Hour
@@ -58,6 +59,7 @@ func TestTokensRiseWhateverTheClientsClocksShow(t *testing.T) {
 	}, 1, 3)
 }
 
+// Checks docs/guarantees.md#fencing-tokens-rise.
 func TestTokensRiseAfterTheNodesHaveForgottenThem(t *testing.T) {
 	runKinds(t, fencedKinds, func(w *world, k kind) {
 		ahead, behind := w.newProcess(), w.newProcess()
@@ -75,6 +77,7 @@ func TestTokensRiseAfterTheNodesHaveForgottenThem(t *testing.T) {
 }
 
 // Only one node of the first majority has a fast clock, and the second majority does without it.
+// Checks docs/guarantees.md#fencing-tokens-rise.
 func TestTokenIsStoredOnAMajorityBeforeLockReturns(t *testing.T) {
 	runKinds(t, []kind{mutex, writer}, func(w *world, k kind) {
 		w.longestTTL = 2 * time.Hour
@@ -123,6 +126,7 @@ func TestNamesThatAreUsedOnceDoNotFillTheNodes(t *testing.T) {
 	})
 }
 
+// Checks docs/guarantees.md#fencing-tokens-rise.
 func TestTokensRiseIfAClockIsSetBackWithinTheRetention(t *testing.T) {
 	for _, keep := range []time.Duration{retention, time.Minute} {
 		t.Run(keep.String(), func(t *testing.T) {
@@ -141,6 +145,7 @@ func TestTokensRiseIfAClockIsSetBackWithinTheRetention(t *testing.T) {
 
 // The stored token has just expired when the clocks are set back. The client's clock also lags behind the nodes', so
 // it proposes a low token. The nodes accept that proposal only if the lag is under a second.
+// Checks docs/guarantees.md#fencing-tokens-rise.
 func TestTokensRiseIfAClockIsSetBackAfterTheRetention(t *testing.T) {
 	const setback = retention - time.Second
 	for _, clientLag := range []time.Duration{990 * ms, 1100 * ms} {
@@ -159,6 +164,7 @@ func TestTokensRiseIfAClockIsSetBackAfterTheRetention(t *testing.T) {
 	}
 }
 
+// Checks docs/guarantees.md#fencing-tokens-rise.
 func TestUnreadHolderDoesNotEraseAnEarlierToken(t *testing.T) {
 	runAllKinds(t, func(w *world, k kind) {
 		p := w.newProcess()
@@ -173,6 +179,7 @@ func TestUnreadHolderDoesNotEraseAnEarlierToken(t *testing.T) {
 
 // A node may grant the lock without a token, as in a repair, and get the holder's token from an extension. The former
 // holder never read its own token, so its late release could discard the new holder's.
+// Checks docs/guarantees.md#fencing-tokens-rise.
 func TestLateReleaseDoesNotEraseATokenThatTheNodeDidNotIssue(t *testing.T) {
 	runKinds(t, []kind{mutex, writer}, func(w *world, k kind) {
 		former, n := w.newProcess(), w.nodes[0]
@@ -286,6 +293,7 @@ func TestTokenOutlastsAHolderThatCrashes(t *testing.T) {
 	}
 }
 
+// Checks docs/guarantees.md#fencing-tokens-rise.
 func TestTokenAheadOfTheClockIsKeptUntilTheClockOvertakesIt(t *testing.T) {
 	run(t, 1, func(w *world) {
 		w.longestTTL = 2 * time.Hour

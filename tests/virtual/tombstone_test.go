@@ -40,6 +40,7 @@ func (w *world) lockWithStrayCopy(p *process, l redlatch.Locker) (*redlatch.Leas
 	return lease, stray
 }
 
+// Checks docs/guarantees.md#late-requests-do-no-harm.
 func TestReleasedLockStaysFreeWhateverOtherHoldersDo(t *testing.T) {
 	runAllKinds(t, func(w *world, k kind) {
 		p, other := w.newProcess(), w.newProcess()
@@ -93,6 +94,7 @@ func TestStallCausesNoContention(t *testing.T) {
 	})
 }
 
+// Checks docs/guarantees.md#late-requests-do-no-harm.
 func TestReleasedOwnedLockStaysFree(t *testing.T) {
 	for name, release := range map[string]func(*world, *process) error{
 		"Release":      func(w *world, p *process) error { return p.owned().Release(w.ctx, "alice") },

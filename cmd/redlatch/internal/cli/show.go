@@ -15,10 +15,20 @@ import (
 	"github.com/redlatch/redlatch/owned"
 )
 
+const showHelp = `Show the holders and waiters of a lock.
+
+One waiter may stand for many goroutines of a process. A holder that is marked
+"minority" is an attempt in progress, or a leftover that will expire. "possibly
+held" means that the answer depends on a node that did not reply.
+
+While the first node is down, a name is reported as free only with --type mutex
+or --type rw.`
+
 func (a *app) showCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "show NAME",
 		Short: "Show the holders and waiters of a lock",
+		Long:  showHelp,
 		Args:  oneLockName,
 	}
 	lockType := addTypeFlag(cmd)
