@@ -302,9 +302,30 @@ var sendingMutants = []mutant{
 	},
 	{
 		rule: "A set of 1,000 locks is in flight at once.",
+		file: "core/internal/transport/batchsize.go",
+		from: "b.inFlight > b.smallBatches",
+		to:   "false",
+		test: "core/internal/transport/TestBatchesGrowOnlyWhileTheServerAnswersQuickly",
+	},
+	{
+		rule: "A slow reply makes the batches small again.",
+		file: "core/internal/transport/batchsize.go",
+		from: " || took > b.timePerBatch()",
+		to:   "",
+		test: "core/internal/transport/TestBatchesGrowOnlyWhileTheServerAnswersQuickly",
+	},
+	{
+		rule: "A failure makes the batches small again.",
+		file: "core/internal/transport/batch.go",
+		from: "q.bytesPerSecond = 0",
+		to:   "",
+		test: "core/internal/transport/TestBatchesGrowOnlyWhileTheServerAnswersQuickly",
+	},
+	{
+		rule: "A batch grows by its bytes, not by its calls.",
 		file: "core/internal/transport/batcher.go",
-		from: "b.inFlight <= b.smallBatches",
-		to:   "true",
-		test: "core/internal/transport/TestThousandQueuedCallsTakeOneRoundTrip",
+		from: "bytes+c.size()",
+		to:   "bytes+5",
+		test: "core/internal/transport/TestLargeCallsDoNotFillTheBatchesThatSmallOnesHaveEarned",
 	},
 }

@@ -17,8 +17,8 @@ import (
 func TestCallsBeyondTheInFlightLimitShareBatches(t *testing.T) {
 	fake.Run(t, func(t *testing.T) {
 		server := fake.NewNode()
-		server.On("work", fake.After(10*ms, fake.OK), fake.After(20*ms, fake.OK)) // one slot is free before the others
-		total := tuning.MaxBatchesInFlight + tuning.MaxBatchSize + 3
+		server.On("work", fake.After(100*ms, fake.OK))
+		total := tuning.MaxBatchesInFlight + tuning.SmallBatchSize + 3
 		calls := sendMany(t, newNode(t, nil, server), "key", total)
 		want.Equal(t, "calls in flight", server.Count("work"), tuning.MaxBatchesInFlight)
 
@@ -30,21 +30,7 @@ func TestCallsBeyondTheInFlightLimitShareBatches(t *testing.T) {
 			callsByBatchSize[call.BatchSize]++
 		}
 		want.Equal(t, "calls by batch size", callsByBatchSize,
-			map[int]int{1: tuning.MaxBatchesInFlight, tuning.MaxBatchSize: tuning.MaxBatchSize, 3: 3})
-	})
-}
-
-func TestThousandQueuedCallsTakeOneRoundTrip(t *testing.T) {
-	fake.Run(t, func(t *testing.T) {
-		const roundTrip = 20 * ms
-		server := fake.NewNode()
-		node := newNode(t, nil, server)
-		occupyAllSlots(t, node, server, fake.After(roundTrip, fake.OK))
-
-		for _, call := range sendMany(t, node, "key", 1000) {
-			want.NoError(t, call.wait().Err)
-		}
-		want.Equal(t, "time taken, with that of the calls ahead", fake.Now(), 2*roundTrip)
+			map[int]int{1: tuning.MaxBatchesInFlight, tuning.SmallBatchSize: tuning.SmallBatchSize, 3: 3})
 	})
 }
 

@@ -1,0 +1,52 @@
+package transport
+
+import (
+	"time"
+
+	"github.com/redlatch/redlatch/internal/tuning"
+)
+
+// A call's timeout starts when it is sent, so a batcher must send no more than the network and the server can handle in
+// that time. The rest is safe in its queue. A batch is therefore small, unless earlier ones have shown that a larger one
+// would be answered quickly.
+
+// hasRoomLocked reports whether a batch of the given size may take another call.
+func (b *batcher) hasRoomLocked(calls, bytes int) bool {
+	switch {
+	case calls == b.maxBatchSize:
+		return false
+	case calls < tuning.SmallCallsInFlight/b.maxInFlight:
+		return true
+	default:
+		return b.inFlight > b.smallBatches && float64(bytes) < b.bytesPerSecond*b.timePerBatch().Seconds()
+	}
+}
+
+// timePerBatch returns how long a batch may take if all those in flight are to need only half of Options.Timeout.
+func (b *batcher) timePerBatch() time.Duration {
+	return b.node.group.opts.Timeout / time.Duration(2*b.maxInFlight)
+}
+
+// recordRateLocked learns from a batch that has been answered. A quick one may have been too small to show the full
+// rate, so only a slow one lowers the estimate.
+func (b *batcher) recordRateLocked(calls []*Call, took time.Duration) {
+	bytes := 0
+	for _, c := range calls {
+		bytes += c.size()
+	}
+
+	if rate := float64(bytes) / took.Seconds(); rate > b.bytesPerSecond || took > b.timePerBatch() {
+		b.bytesPerSecond = rate
+	}
+}
+
+// size returns about how many bytes it takes to send c.
+func (c *Call) size() (bytes int) {
+	for _, key := range c.Keys {
+		bytes += len(key)
+	}
+	for _, arg := range c.Args {
+		bytes += len(arg)
+	}
+	return bytes
+}
