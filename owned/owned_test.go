@@ -11,6 +11,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/redlatch/redlatch/admin"
 	"github.com/redlatch/redlatch/core"
 	"github.com/redlatch/redlatch/internal/testkit/fake"
 	"github.com/redlatch/redlatch/internal/testkit/want"
@@ -283,6 +284,11 @@ func TestForceReleaseSparesAnOrdinaryMutex(t *testing.T) {
 		wantRecord(t, record, alicesRecord)
 		want.Equal(t, "removals", nodes[0].Count("remove"), 1)
 	})
+}
+
+func TestZeroLockIsInvalidForPackageAdmin(t *testing.T) {
+	_, err := admin.Inspect(t.Context(), &owned.Lock{})
+	want.ErrorIs(t, err, core.ErrInvalid)
 }
 
 // newLockWithoutPipelines is like newLock, but it takes fewer calls to make a node fall behind.

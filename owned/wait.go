@@ -56,7 +56,7 @@ func (m *member) isInvalid() bool {
 	return invalid && !failure.Any(m.mutexErr, (*core.NodeError).Temporary)
 }
 
-// waitInOrder waits for the first mutex that the latest attempt did not get, and then tries the rest, until it has them
+// waitInOrder waits for a mutex that the latest attempt did not get, and then tries the rest, until it has them
 // all. If it fails, it holds none. reason is the error of the attempt before, if there was one.
 //
 // It never holds a mutex while it waits for an earlier one, so callers cannot deadlock. It does keep the earlier ones
@@ -64,7 +64,7 @@ func (m *member) isInvalid() bool {
 func (c *acquireCall) waitInOrder(ctx context.Context, reason error) error {
 	var attemptTook time.Duration
 	for {
-		next := max(slices.IndexFunc(c.members, func(m *member) bool { return m.mutexErr != nil }), 0)
+		next := c.nextToWaitFor()
 		earlier, m, later := c.members[:next], c.members[next], c.members[next+1:]
 		releaseMutexes(later, engine.ReleaseRequest{})
 
@@ -95,6 +95,18 @@ func (c *acquireCall) waitInOrder(ctx context.Context, reason error) error {
 			reason = first.mutexErr
 		}
 	}
+}
+
+// nextToWaitFor returns the index of the first member that the latest attempt did not get. One that the owner was found
+// to hold goes first, because that ends the wait.
+func (c *acquireCall) nextToWaitFor() int {
+	isMissing := func(m *member) bool { return m.mutexErr != nil }
+	isOwn := func(m *member) bool { return isMissing(m) && m.holder.Owner == c.owner }
+
+	if i := slices.IndexFunc(c.members, isOwn); i >= 0 {
+		return i
+	}
+	return max(slices.IndexFunc(c.members, isMissing), 0)
 }
 
 // releaseAfter releases the members' mutexes after d, or sooner if their provisional TTL would otherwise leave too

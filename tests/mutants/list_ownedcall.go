@@ -141,4 +141,11 @@ var ownedCallMutants = []mutant{
 		to:   " || isGone && false",
 		test: "observe/TestLogLevelsAndMessages",
 	},
+	{
+		rule: "An owner of a part does not wait for a rival that is still acquiring.",
+		file: "owned/wait.go",
+		from: "isMissing(m) && m.holder.Owner == c.owner",
+		to:   "false",
+		test: "tests/virtual/TestOwnerOfAPartDoesNotWaitForARivalWhoseCommitIsLate",
+	},
 }

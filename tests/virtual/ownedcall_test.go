@@ -130,6 +130,18 @@ func TestDoubledRequestIsNotToldThatItHoldsAPartOfASet(t *testing.T) {
 	})
 }
 
+func TestOwnerOfAPartDoesNotWaitForARivalWhoseCommitIsLate(t *testing.T) {
+	runOn1And3(t, func(w *world) {
+		w.ownSet("b", "alice", time.Minute)
+		slow := w.newProcess()
+		slow.inject("commit", always, delayRequest(250*ms))
+		rival := w.inBackground(func() error { return errorOf(slow.ownedSet("a").TryAcquire(w.ctx, "bob", time.Minute, nil)) })
+
+		w.wantHeldMember(w.waitForSet(w.newProcess(), "ab", "alice").result(time.Second), "a", "bob", false)
+		w.wantNoError(rival.result(time.Second))
+	})
+}
+
 // The call finds b free, and then another copy acquires the whole set before the call reads who holds a.
 func TestSetThatIsAcquiredDuringACallIsNotTakenForAPart(t *testing.T) {
 	runOn1And3(t, func(w *world) {
