@@ -214,16 +214,24 @@ func TestYoungShardThatReceivesASlotHasNoGracePeriod(t *testing.T) {
 // The former primary has not followed its successor yet, so it names only itself.
 func TestShardThatFailsBackAtOnceHasAGracePeriod(t *testing.T) {
 	fake.Run(t, func(t *testing.T) {
-		first, second, firstAgain := oldServer("a", "A", ""), oldServer("b", "B", "a"), oldServer("c", "A", "a")
-		want.Equal(t, "periods", periodsOf(t, time.Second, inCluster(first), inCluster(second), inCluster(firstAgain)),
-			[]time.Duration{0, tuning.GracePeriod, tuning.GracePeriod})
+		first, second := inCluster(oldServer("a", "A", "")), inCluster(oldServer("b", "B", "a"))
+		firstAgain, secondAgain := inCluster(oldServer("c", "A", "a")), inCluster(oldServer("d", "B", "b"))
+		want.Equal(t, "periods", periodsOf(t, time.Second, first, second, firstAgain, secondAgain),
+			[]time.Duration{0, tuning.GracePeriod, tuning.GracePeriod, tuning.GracePeriod})
+	})
+}
+
+func TestShardThatWasIdleHasNoGracePeriod(t *testing.T) {
+	fake.Run(t, func(t *testing.T) {
+		a, b := inCluster(oldServer("a", "A", "")), inCluster(oldServer("b", "B", "a"))
+		want.Equal(t, "its period, although a new shard names it", periodsOf(t, tuning.MaxRecoveryTime, a, b, a)[2], 0)
 	})
 }
 
 func TestServerThatAnAddressReturnsToHasAGracePeriod(t *testing.T) {
 	fake.Run(t, func(t *testing.T) {
 		a, b := oldServer("a", "A", ""), oldServer("b", "B", "")
-		want.Equal(t, "periods", periodsOf(t, tuning.MaxRecoveryTime/2, a, b, b, a),
+		want.Equal(t, "periods", periodsOf(t, tuning.GracePeriod, a, b, b, a),
 			[]time.Duration{0, tuning.GracePeriod, 0, tuning.GracePeriod})
 	})
 }
