@@ -453,15 +453,15 @@ var processMutants = []mutant{
 	{
 		rule: "The command skips no damaged certificate.",
 		file: "cmd/redlatch/internal/cli/tls.go",
-		from: "if blocks < len",
-		to:   "if false && blocks < len",
+		from: "if blocks < countBeginLines",
+		to:   "if false && blocks < countBeginLines",
 		test: "cmd/redlatch/internal/cli/TestMistakeInPEMIsNamed",
 	},
 	{
 		rule: "A byte order mark in a list of nodes begins a line.",
 		file: "cmd/redlatch/internal/cli/files.go",
-		from: `"*|" + byteOrderMark + "+"`,
-		to:   `"*"`,
+		from: ", byteOrderMark, \"\\n\")",
+		to:   ", byteOrderMark, \"\")",
 		test: "cmd/redlatch/internal/cli/TestUntidyNodesFileReadsLikeACleanOne",
 	},
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"os"
-	"regexp"
 	"strings"
 	"sync"
 
@@ -30,8 +29,10 @@ func (r *fileReader) read(ctx context.Context, path string) (string, error) {
 
 const byteOrderMark = "\ufeff"
 
-// lineBreak matches the end of a line. If files have been concatenated, a byte order mark also begins a new line.
-var lineBreak = regexp.MustCompile("(\r\n?|\n)" + byteOrderMark + "*|" + byteOrderMark + "+")
+// lineBreaks turns every kind of line break into "\n". If files have been concatenated, a byte order mark also begins a
+// new line.
+var lineBreaks = strings.NewReplacer(
+	"\r\n"+byteOrderMark, "\n", "\n"+byteOrderMark, "\n", "\r\n", "\n", "\r", "\n", byteOrderMark, "\n")
 
 func (r *fileReader) readBlocking(path string) (string, error) {
 	if text, wasRead := r.latest.Load(path); wasRead {
@@ -44,9 +45,10 @@ func (r *fileReader) readBlocking(path string) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	text := lineBreak.ReplaceAllString(strings.TrimPrefix(string(content), byteOrderMark), "\n")
+	text := lineBreaks.Replace(strings.TrimPrefix(string(content), byteOrderMark))
 	if strings.Contains(text, "\x00") {
-		return "", fmt.Errorf("%s contains NUL bytes, as UTF-16 and binary formats do; save it as UTF-8 text", path)
+		return "", fmt.Errorf("%s contains NUL bytes, as UTF-16 and binary formats do; save it as UTF-8 text, "+
+			"or if it is a certificate or a key, as PEM", path)
 	}
 	r.latest.Store(path, text)
 	return text, nil

@@ -11,6 +11,7 @@ import (
 	"net"
 	"net/url"
 	"regexp"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -119,7 +120,6 @@ func (c *certificates) loadClient(ctx context.Context) error {
 }
 
 var (
-	pemBegin     = regexp.MustCompile(`(?m)^[^#\n]*-----BEGIN `) // unless it is in a comment
 	pemEnd       = regexp.MustCompile(`-----END [A-Z0-9 ]+-----`)
 	encryptedKey = regexp.MustCompile(`BEGIN ENCRYPTED PRIVATE KEY|Proc-Type: 4,ENCRYPTED`) // PKCS #8, or RFC 1421
 )
@@ -136,8 +136,18 @@ func (c *certificates) readPEM(ctx context.Context, path string) ([]byte, error)
 	for block, rest := pem.Decode(content); block != nil; block, rest = pem.Decode(rest) {
 		blocks++
 	}
-	if blocks < len(pemBegin.FindAll(content, -1)) {
+	if blocks < countBeginLines(string(content)) {
 		return nil, fmt.Errorf("%s has a PEM block that is cut short, indented or otherwise damaged", path)
 	}
 	return content, nil
+}
+
+// countBeginLines returns how many lines look as if they begin a PEM block, not counting comments.
+func countBeginLines(text string) (count int) {
+	for line := range strings.Lines(text) {
+		if before, _, found := strings.Cut(line, "-----BEGIN "); found && !strings.Contains(before, "#") {
+			count++
+		}
+	}
+	return count
 }
