@@ -175,7 +175,7 @@ func TestMinReplicasWaitsOnShardThatHasLock(t *testing.T) {
 	})
 }
 
-// Checks docs/guarantees.md#with-minreplicas-a-failover-loses-no-lease.
+// Checks docs/guarantees.md#with-minreplicas-a-failover-grants-no-lock-twice.
 func TestMinReplicasPreventsDoubleGrantsInPlannedFailover(t *testing.T) {
 	t.Parallel()
 	g := startSentinelGroup(t, 1)
@@ -199,7 +199,7 @@ func TestMinReplicasPreventsDoubleGrantsInPlannedFailover(t *testing.T) {
 
 // With two replicas and MinReplicas 1, everything depends on which replica is promoted. Sentinel prefers the
 // one with the most data, but only among those that it can reach and that have the same priority.
-// Checks docs/guarantees.md#with-minreplicas-a-failover-loses-no-lease.
+// Checks docs/guarantees.md#with-minreplicas-a-failover-grants-no-lock-twice.
 func TestMinReplicasProtectsOnlyIfAcknowledgingReplicaIsPromoted(t *testing.T) {
 	t.Parallel()
 	for name, preferLagging := range map[string]bool{"equal priorities": false, "lagging replica preferred": true} {

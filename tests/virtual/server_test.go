@@ -281,7 +281,7 @@ func (w *world) newReplicatedProcess() (p *process, primaries []*replicatedConn)
 	return p, primaries
 }
 
-// Checks docs/guarantees.md#with-minreplicas-a-failover-loses-no-lease.
+// Checks docs/guarantees.md#with-minreplicas-a-failover-grants-no-lock-twice.
 func TestGrantWithoutEnoughReplicasIsUndone(t *testing.T) {
 	runAllKinds(t, func(w *world, k kind) {
 		p, primaries := w.newReplicatedProcess()
