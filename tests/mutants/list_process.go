@@ -464,4 +464,11 @@ var processMutants = []mutant{
 		to:   ", byteOrderMark, \"\")",
 		test: "cmd/redlatch/internal/cli/TestUntidyNodesFileReadsLikeACleanOne",
 	},
+	{
+		rule: "The command notices a new authority.",
+		file: "cmd/redlatch/internal/cli/tls.go",
+		from: " && last.text == text",
+		to:   "",
+		test: "cmd/redlatch/internal/cli/TestEachConnectionUsesTheLatestGoodCertificates",
+	},
 }

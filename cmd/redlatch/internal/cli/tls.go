@@ -50,8 +50,14 @@ type certificates struct {
 	files  tlsFiles
 	reader *fileReader
 
-	authorities atomic.Pointer[x509.CertPool]   // nil for those of the system
+	authorities atomic.Pointer[authorities]     // nil for those of the system
 	client      atomic.Pointer[tls.Certificate] // nil for none
+}
+
+// authorities is a parsed bundle, with the text of its file.
+type authorities struct {
+	text string
+	pool *x509.CertPool
 }
 
 // dialer returns a Dialer for go-redis. Certificates can be renewed while a job runs, so it loads them for each
@@ -66,8 +72,8 @@ func (c *certificates) dialer(
 		_ = c.load(loadCtx)
 
 		current := config.Clone()
-		if current != nil {
-			current.RootCAs = c.authorities.Load()
+		if trusted := c.authorities.Load(); trusted != nil {
+			current.RootCAs = trusted.pool
 		}
 		if client := c.client.Load(); client != nil {
 			current.Certificates = []tls.Certificate{*client}
@@ -85,7 +91,14 @@ func (c *certificates) loadAuthorities(ctx context.Context) error {
 	if c.files.caCert == "" {
 		return nil
 	}
-	bundle, err := c.readPEM(ctx, c.files.caCert)
+	text, err := c.reader.read(ctx, c.files.caCert)
+	if err != nil {
+		return err
+	}
+	if last := c.authorities.Load(); last != nil && last.text == text {
+		return nil // parsing a large bundle again would take much of a short timeout
+	}
+	bundle, err := checkPEM(c.files.caCert, text)
 	if err != nil {
 		return err
 	}
@@ -94,7 +107,7 @@ func (c *certificates) loadAuthorities(ctx context.Context) error {
 	if !pool.AppendCertsFromPEM(bundle) {
 		return fmt.Errorf("%s contains no PEM certificate", c.files.caCert)
 	}
-	c.authorities.Store(pool)
+	c.authorities.Store(&authorities{text, pool})
 	return nil
 }
 
@@ -124,12 +137,16 @@ var (
 	encryptedKey = regexp.MustCompile(`BEGIN ENCRYPTED PRIVATE KEY|Proc-Type: 4,ENCRYPTED`) // PKCS #8, or RFC 1421
 )
 
-// readPEM returns a PEM file of which package pem skips no block.
 func (c *certificates) readPEM(ctx context.Context, path string) ([]byte, error) {
 	text, err := c.reader.read(ctx, path)
 	if err != nil {
 		return nil, err
 	}
+	return checkPEM(path, text)
+}
+
+// checkPEM returns the text of a PEM file, unless package pem would skip one of its blocks.
+func checkPEM(path, text string) ([]byte, error) {
 	content := pemEnd.ReplaceAll([]byte(text), []byte("$0\n")) // a part of a bundle may lack its final newline
 
 	blocks := 0

@@ -106,7 +106,7 @@ func TestUntidyPEMReadsLikeACleanFile(t *testing.T) {
 		both := save(a.cert) + save(a.key)
 		c, err := loadFiles(t, save(a.cert)+save(b.cert), identity{both, both})
 		want.NoError(t, err)
-		want.Equal(t, name+": same authorities", c.authorities.Load().Equal(clean.authorities.Load()), true)
+		want.Equal(t, name+": same authorities", c.authorities.Load().pool.Equal(clean.authorities.Load().pool), true)
 		want.Equal(t, name+": certificate", c.client.Load().Certificate, clean.client.Load().Certificate)
 	}
 }
