@@ -142,7 +142,8 @@ func (e *Event) isOwnedFailure() bool {
 func (e *Event) level() slog.Level {
 	subscriptionRefused := e.Kind == Unsubscribed && failure.Reply(e.Err) != ""
 	switch {
-	case e.Kind == NodeDown, e.Kind == Lost, e.Kind == Dropped, e.isFailedRelease(), e.isOwnedFailure(), subscriptionRefused:
+	case e.Kind == NodeDown, e.Kind == Lost, e.Kind == Dropped,
+		e.isFailedRelease(), e.isOwnedFailure(), subscriptionRefused:
 		return slog.LevelWarn
 	case e.Kind == NodeUp, e.Waited >= longWaitTime:
 		return slog.LevelInfo

@@ -19,9 +19,9 @@ const RunTTL = 10 * time.Minute
 // A Run is one execution of a workflow. To start it, insert its row, and acquire its Set for its Owner, as [HoldSeats]
 // does. Release the set after the last step.
 //
-// Acquire the set only if you have just inserted the row, and otherwise leave the run alone. A repeated request to start
-// could acquire a set that the run has lost, and the run would go on although another has changed its services. If
-// acquiring fails, start a run with a new ID.
+// Acquire the set only if you have just inserted the row, and otherwise leave the run alone. A repeated request to
+// start could acquire a set that the run has lost, and the run would go on although another has changed its services.
+// If acquiring fails, start a run with a new ID.
 //
 //	CREATE TABLE runs (id bigint PRIMARY KEY, next_step int NOT NULL DEFAULT 0)
 type Run struct {

@@ -51,7 +51,8 @@ func (b *bench) sets(ctx context.Context) string {
 		}
 		rows = append(rows, row)
 	}
-	return markdownTable([]string{"", "Loopback, p50 µs", "Alternative", "2 ms", "Alternative", "20 ms", "Alternative"}, rows)
+	headings := []string{"", "Loopback, p50 µs", "Alternative", "2 ms", "Alternative", "20 ms", "Alternative"}
+	return markdownTable(headings, rows)
 }
 
 // ownSet prepares a call that acquires, renews and releases a set, as three requests of a user would.

@@ -135,7 +135,9 @@ func TestOwnerOfAPartDoesNotWaitForARivalWhoseCommitIsLate(t *testing.T) {
 		w.ownSet("b", "alice", time.Minute)
 		slow := w.newProcess()
 		slow.inject("commit", always, delayRequest(250*ms))
-		rival := w.inBackground(func() error { return errorOf(slow.ownedSet("a").TryAcquire(w.ctx, "bob", time.Minute, nil)) })
+		rival := w.inBackground(func() error {
+			return errorOf(slow.ownedSet("a").TryAcquire(w.ctx, "bob", time.Minute, nil))
+		})
 
 		w.wantHeldMember(w.waitForSet(w.newProcess(), "ab", "alice").result(time.Second), "a", "bob", false)
 		w.wantNoError(rival.result(time.Second))

@@ -7,8 +7,8 @@ import (
 )
 
 // A call's timeout starts when it is sent, so a batcher must send no more than the network and the server can handle in
-// that time. The rest is safe in its queue. A batch is therefore small, unless earlier ones have shown that a larger one
-// would be answered quickly.
+// that time. The rest is safe in its queue. A batch is therefore small, unless earlier ones have shown that a larger
+// one would be answered quickly.
 
 // hasRoomLocked reports whether a batch of the given size may take another call.
 func (b *batcher) hasRoomLocked(calls, bytes int) bool {
