@@ -59,7 +59,7 @@ func (m *member) findHolder(ctx context.Context, isLastAttempt bool) error {
 // refusal returns the error for an attempt whose refused members have their holders set. isFinal reports that another
 // attempt would end the same way.
 func (c *acquireCall) refusal(ctx context.Context, refused []*member) (isFinal bool, err error) {
-	isOwn := func(m *member) bool { return m.holder.Owner == c.owner && !m.holder.isRevoked }
+	isOwn := func(m *member) bool { return m.holder.isOwnedBy(c.owner) }
 	own := slices.DeleteFunc(slices.Clone(refused), func(m *member) bool { return !isOwn(m) })
 	hadOwnLock := c.foundOwnLock
 	c.foundOwnLock = len(own) > 0

@@ -9,6 +9,7 @@ import (
 
 	"github.com/redlatch/redlatch/core"
 	"github.com/redlatch/redlatch/core/engine"
+	"github.com/redlatch/redlatch/internal/backoff"
 	"github.com/redlatch/redlatch/internal/failure"
 )
 
@@ -32,15 +33,16 @@ func (c *acquireCall) wait(ctx context.Context) error {
 		}
 	}
 
-	for {
+	for attempt := 0; ; attempt++ {
 		if err = c.waitInOrder(ctx, err); !isHeldBy(err, c.owner) {
 			return err
 		}
 
-		// try confirms the owner's locks. If they have just passed to someone else, wait again.
+		// try confirms the owner's locks. Go on if they have just passed to someone else, or another member is unsettled.
 		if err = c.try(ctx); c.endsWait(err) || !errors.Is(err, core.ErrNotAcquired) {
 			return err
 		}
+		backoff.Sleep(ctx, backoff.Delay(0, attempt))
 	}
 }
 
@@ -98,10 +100,10 @@ func (c *acquireCall) waitInOrder(ctx context.Context, reason error) error {
 }
 
 // nextToWaitFor returns the index of the first member that the latest attempt did not get. One that the owner was found
-// to hold goes first, because that ends the wait.
+// to hold goes first, because the call must not wait in a queue then.
 func (c *acquireCall) nextToWaitFor() int {
 	isMissing := func(m *member) bool { return m.mutexErr != nil }
-	isOwn := func(m *member) bool { return isMissing(m) && m.holder.Owner == c.owner }
+	isOwn := func(m *member) bool { return isMissing(m) && m.holder.isOwnedBy(c.owner) }
 
 	if i := slices.IndexFunc(c.members, isOwn); i >= 0 {
 		return i

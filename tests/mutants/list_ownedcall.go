@@ -65,6 +65,20 @@ var ownedCallMutants = []mutant{
 		test: "tests/virtual/TestOwnerOfAPartOfASetCanFollowTheErrorsAdvice",
 	},
 	{
+		rule: "It backs off while that rival has not committed.",
+		file: "owned/wait.go",
+		from: "backoff.Delay(0, attempt)",
+		to:   "backoff.Delay(0, 0)",
+		test: "tests/virtual/TestOwnerOfAPartBacksOffWhileARivalNeverCommits",
+	},
+	{
+		rule: "A revoked member does not keep a set out of a rival's queue.",
+		file: "owned/wait.go",
+		from: "m.holder.isOwnedBy(c.owner)",
+		to:   "m.holder.Owner == c.owner",
+		test: "tests/virtual/TestOwnerOfARevokedMemberWaitsInTheQueueOfARivalsLock",
+	},
+	{
 		rule: "A refusal says that a call is still acquiring the lock.",
 		file: "owned/read.go",
 		from: "Acquiring: !h.isSettled()",

@@ -144,6 +144,42 @@ func TestOwnerOfAPartDoesNotWaitForARivalWhoseCommitIsLate(t *testing.T) {
 	})
 }
 
+func TestOwnerOfAPartBacksOffWhileARivalNeverCommits(t *testing.T) {
+	runOn1And3(t, func(w *world) {
+		w.ownSet("b", "alice", time.Minute)
+		p, rival := w.newProcess(), w.newProcess()
+		rival.inject("commit", always, func(b batch) ([]any, error) {
+			rival.machine.Kill()
+			return dropRequest(b)
+		})
+		w.inBackground(func() error { return errorOf(rival.ownedSet("a").TryAcquire(w.ctx, "bob", time.Minute, nil)) })
+
+		waiting := w.waitForSet(p, "ab", "alice")
+		time.Sleep(5 * time.Second)
+		w.wantWaiting(waiting)
+		w.wantHeldMember(waiting.result(10*time.Second), "b", "alice", false)
+		wantBetween(w, "calls for each node", p.calls(anyScript)/len(w.nodes), 1, 600)
+	})
+}
+
+func TestOwnerOfARevokedMemberWaitsInTheQueueOfARivalsLock(t *testing.T) {
+	runOn1And3(t, func(w *world) {
+		w.ownSet("a", "bob", time.Minute)
+		w.ownSet("b", "alice", time.Minute)
+		p := w.newProcess()
+		w.revoke(p.Mutex("b"))
+
+		waiting := w.waitForSet(p, "ab", "alice")
+		time.Sleep(time.Second)
+		state, err := admin.Inspect(w.ctx, p.OwnedLock("a"))
+		w.mustSucceed(err)
+		wantEqual(w, "waiters", len(state.Waiters), 1)
+
+		w.mustSucceed(p.OwnedLock("a").Release(w.ctx, "bob"))
+		w.wantMessage(waiting.result(time.Second), `revoked from "alice"`)
+	})
+}
+
 // The call finds b free, and then another copy acquires the whole set before the call reads who holds a.
 func TestSetThatIsAcquiredDuringACallIsNotTakenForAPart(t *testing.T) {
 	runOn1And3(t, func(w *world) {
