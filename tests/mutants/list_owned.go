@@ -165,9 +165,9 @@ var ownedMutants = []mutant{
 	},
 	{
 		rule: "A refusal says whether the holder is the same owner.",
-		file: "owned/try.go",
-		from: "m.holder.Owner == c.owner",
-		to:   "m.holder.Owner != \"\"",
+		file: "owned/read.go",
+		from: "h.Owner == owner && !h.isRevoked",
+		to:   "h.Owner != \"\" && !h.isRevoked",
 		test: "owned/TestRefusedAcquireDescribesTheHolder",
 	},
 	{

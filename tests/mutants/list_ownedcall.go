@@ -158,7 +158,7 @@ var ownedCallMutants = []mutant{
 	{
 		rule: "An owner of a part does not wait for a rival that is still acquiring.",
 		file: "owned/wait.go",
-		from: "isMissing(m) && m.holder.Owner == c.owner",
+		from: "isMissing(m) && m.holder.isOwnedBy(c.owner)",
 		to:   "false",
 		test: "tests/virtual/TestOwnerOfAPartDoesNotWaitForARivalWhoseCommitIsLate",
 	},
