@@ -16,8 +16,8 @@ import (
 // RunTTL is the TTL of a run's set. It must outlast a step, together with the wait for the next one.
 const RunTTL = 10 * time.Minute
 
-// A Run is one execution of a workflow. To start it, insert its row, and acquire its Set for its Owner, as [HoldSeats]
-// does. Release the set after the last step.
+// A Run is one execution of a workflow. To start it, insert its row, and call TryAcquire on its Set for its Owner.
+// Release the set after the last step.
 //
 // Acquire the set only if you have just inserted the row, and otherwise leave the run alone. A repeated request to
 // start could acquire a set that the run has lost, and the run would go on although another has changed its services.
