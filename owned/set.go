@@ -20,8 +20,8 @@ import (
 // Its methods work on all members concurrently, so they take about as many round trips as those of a Lock, and have the
 // same errors. The records that they return are in the order of the arguments of [All].
 //
-// Renew and Release read the data of every member. If the network needs more than [core.Options].Timeout for all that,
-// the first call can time out. The next one sends fewer requests at once.
+// Renew and Release read the data of every member. Those replies may be large, so beyond 256 members the reads can take
+// a few more round trips.
 type Set struct{ locks []*Lock }
 
 // All returns the set of the given locks. It does not contact the nodes. If there are no locks or more than

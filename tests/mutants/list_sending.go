@@ -308,6 +308,13 @@ var sendingMutants = []mutant{
 		test: "core/internal/transport/TestBatchesGrowOnlyWhileTheServerAnswersQuickly",
 	},
 	{
+		rule: "A batch leaves time for large replies.",
+		file: "owned/read.go",
+		from: "ReplySize: MaxDataSize",
+		to:   "ReplySize: 0",
+		test: "tests/virtual/TestLargeSetWithDataIsRenewedOverASlowLink",
+	},
+	{
 		rule: "A slow reply makes the batches small again.",
 		file: "core/internal/transport/batchsize.go",
 		from: " || took > b.timePerBatch()",

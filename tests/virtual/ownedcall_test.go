@@ -267,6 +267,22 @@ func (p *process) largeSet(size int) *owned.Set {
 	return owned.All(locks...)
 }
 
+// The reads are small requests with large replies, which together take longer than Timeout.
+func TestLargeSetWithDataIsRenewedOverASlowLink(t *testing.T) {
+	run(t, 1, func(w *world) {
+		data := make([]byte, 4000)
+		w.mustSucceed(errorOf(w.newProcess().largeSet(owned.MaxSetSize).TryAcquire(w.ctx, "alice", time.Minute, data)))
+
+		p := w.newProcess()
+		p.inject(anyScript, always, limitBandwidth(1_000_000))
+		w.mustSucceed(errorOf(p.owned().TryAcquire(w.ctx, "bob", time.Minute, data))) // so that p measures the link
+
+		set := p.largeSet(owned.MaxSetSize)
+		took := timed(func() { w.mustSucceed(errorOf(set.Renew(w.ctx, "alice", time.Minute))) })
+		wantBetween(w, "the time to renew", took, timeout, 2*timeout)
+	})
+}
+
 // One node still has an earlier holder, and keeps saying so.
 func TestLargeSetDoesNotWaitLongerForANodeThatHasAnotherHolder(t *testing.T) {
 	run(t, 3, func(w *world) {

@@ -28,7 +28,7 @@ func (b *batcher) timePerBatch() time.Duration {
 }
 
 // recordRateLocked learns from a batch that has been answered. A quick one may have been too small to show the full
-// rate, so only a slow one lowers the estimate.
+// rate, so only a slow one lowers the estimate. ReplySize does not count, because the replies may have been shorter.
 func (b *batcher) recordRateLocked(calls []*Call, took time.Duration) {
 	bytes := 0
 	for _, c := range calls {
