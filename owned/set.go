@@ -21,7 +21,7 @@ import (
 // same errors. The records that they return are in the order of the arguments of [All].
 //
 // Renew and Release read the data of every member. Those replies may be large, so beyond 256 members the reads can take
-// a few more round trips.
+// a few more round trips. The call times out if the network needs more than [core.Options].Timeout for 256 of them.
 type Set struct{ locks []*Lock }
 
 // All returns the set of the given locks. It does not contact the nodes. If there are no locks or more than

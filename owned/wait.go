@@ -38,7 +38,7 @@ func (c *acquireCall) wait(ctx context.Context) error {
 			return err
 		}
 
-		// try confirms the owner's locks. Go on if they have just passed to someone else, or another member is unsettled.
+		// try confirms the owner's locks. Wait again if they have just passed on, or another member is unsettled.
 		if err = c.try(ctx); c.endsWait(err) || !errors.Is(err, core.ErrNotAcquired) {
 			return err
 		}
@@ -100,7 +100,7 @@ func (c *acquireCall) waitInOrder(ctx context.Context, reason error) error {
 }
 
 // nextToWaitFor returns the index of the first member that the latest attempt did not get. One that the owner was found
-// to hold goes first, because the call must not wait in a queue then.
+// to hold goes first, because an owner of a part of the set must not wait for the rest.
 func (c *acquireCall) nextToWaitFor() int {
 	isMissing := func(m *member) bool { return m.mutexErr != nil }
 	isOwn := func(m *member) bool { return isMissing(m) && m.holder.isOwnedBy(c.owner) }
