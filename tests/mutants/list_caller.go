@@ -456,7 +456,7 @@ var callerMutants = []mutant{
 		rule: "A timeout does not hide why a batch failed.",
 		file: "core/internal/transport/batch.go",
 		from: "b.lastFailure == nil || !isContextError",
-		to:   "true",
+		to:   "true || !isContextError",
 		test: "core/internal/transport/TestTimeoutDoesNotHideARefusedConnection",
 	},
 	{

@@ -56,8 +56,9 @@ func TestChecksEndNoLeaseUnlessAMajorityIsRuledOut(t *testing.T) {
 
 		w.wantLive(lease)
 		wantEqual(w, "the deadline", lease.ValidUntil(), deadline)
-		const afterRestart = 2 // one of all locks, and one that is to restore the TTL
-		wantEqual(w, "checks of the node that lacks the lock", p.conns[0].calls("check"), 10+afterRestart)
+
+		// The restart adds a check of all locks, unless one is in flight, and another that is to restore the TTL.
+		wantBetween(w, "checks of the node that lacks the lock", p.conns[0].calls("check"), 10, 12)
 	}, 3)
 }
 

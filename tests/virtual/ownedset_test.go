@@ -123,6 +123,7 @@ func TestOwnedSetHasSameOwnerOnlyIfEveryMemberIsHeld(t *testing.T) {
 
 		w.ownSet("b", "alice", 90*time.Second) // c expires first
 		w.wantHeldMember(errorOf(acquire(p.ownedSet("bc"), w.ctx, "alice", time.Minute, nil)), "c", "alice", true)
+		wantEqual(w, "confirmations of the two members", p.calls("confirm"), 2*len(w.nodes))
 	})
 }
 
