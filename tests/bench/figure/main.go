@@ -67,8 +67,8 @@ var groups = []group{
 		{"64 callers, loopback", "time per lock (1 ÷ throughput)", "64 callers", "pairs/s", "%.0f µs", rateToMicros},
 	}},
 	{"Busy locks", "Each library has its usual TTL: redlatch and redislock 30 s, redsync 8 s, rueidislock 5 s.", []panel{
-		{"50 requests a second, 2 ms away", "p99 wait; 8 processes, holds of 10 ms",
-			"50 requests/s", "p99 wait ms", "%.0f ms", unchanged},
+		{"20 requests a second, 2 ms away", "p99 wait; 8 processes, holds of 10 ms",
+			"20 requests/s", "p99 wait ms", "%.0f ms", unchanged},
 		{"Holder partitioned", "time with two holders", "Holder partitioned", "two holders s", "%.2f s", unchanged},
 		{"Server restarts empty", "time with two holders", "Server restarts empty", "two holders s", "%.2f s", unchanged},
 	}},
