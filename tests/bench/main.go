@@ -1,5 +1,5 @@
 // Bench compares redlatch with other lock libraries and with the bare Redis clients. It needs Unix and
-// redis-server, and takes about 50 minutes. The section "features" also needs flock and GNU time, and "sets"
+// redis-server, and takes about an hour. The section "features" also needs flock and GNU time, and "sets"
 // needs PostgreSQL. docs/benchmarks.md describes the method.
 //
 //	go run . -only latency,throughput   # print two sections
