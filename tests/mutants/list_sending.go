@@ -308,6 +308,13 @@ var sendingMutants = []mutant{
 		test: "core/internal/transport/TestBatchesGrowOnlyWhileTheServerAnswersQuickly",
 	},
 	{
+		rule: "A batch has a limit, however quickly the server answers.",
+		file: "core/internal/transport/batchsize.go",
+		from: "calls == b.maxBatchSize",
+		to:   "calls == b.maxBatchSize && !b.pipelined",
+		test: "core/internal/transport/TestBatchesStopGrowingAtTheirLimit",
+	},
+	{
 		rule: "A batch leaves time for large replies.",
 		file: "owned/read.go",
 		from: "ReplySize: MaxDataSize",

@@ -41,6 +41,21 @@ func TestBatchesGrowOnlyWhileTheServerAnswersQuickly(t *testing.T) {
 	})
 }
 
+func TestBatchesStopGrowingAtTheirLimit(t *testing.T) {
+	fake.Run(t, func(t *testing.T) {
+		server := fake.NewNode()
+		node := newNode(t, nil, server)
+		sendBurst(t, node, server, "key") // so that the rate is known
+		sendBurst(t, node, server, "key")
+
+		largest := 0
+		for _, call := range server.Calls("work") {
+			largest = max(largest, call.BatchSize)
+		}
+		want.Equal(t, "the largest batch", largest, tuning.MaxBatchSize)
+	})
+}
+
 func TestLargeCallsDoNotFillTheBatchesThatSmallOnesHaveEarned(t *testing.T) {
 	fake.Run(t, func(t *testing.T) {
 		server := fake.NewNode()
