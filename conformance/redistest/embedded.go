@@ -62,7 +62,6 @@ func (e *embedded) waitWhilePaused() state {
 
 func (e *embedded) addr() string                    { return e.spec.addr() }
 func (e *embedded) exitError(context.Context) error { return nil }
-func (e *embedded) remove() error                   { return e.kill(context.Background()) }
 
 func (e *embedded) pause(context.Context) error {
 	e.setState(paused)
@@ -74,10 +73,22 @@ func (e *embedded) resume(context.Context) error {
 	return nil
 }
 
-func (e *embedded) kill(context.Context) error {
+func (e *embedded) remove() error {
 	e.setState(killed)
 	e.redis.Close()
 	return nil
+}
+
+// kill also waits until the port is closed. A child process that is just starting has a copy of the listener, which
+// accepts connections and keeps a restart from binding the port.
+func (e *embedded) kill(ctx context.Context) error {
+	if err := e.remove(); err != nil {
+		return err
+	}
+
+	ctx, cancel := context.WithTimeout(ctx, commandTimeout)
+	defer cancel()
+	return poll(ctx, func() error { return checkRefused(e.addr()) })
 }
 
 func (e *embedded) restart(_ context.Context, empty bool) error {

@@ -2,8 +2,6 @@ package redistest
 
 import (
 	"context"
-	"fmt"
-	"net"
 	"os"
 	"testing"
 	"time"
@@ -52,16 +50,6 @@ func wantReply(t *testing.T, s *Server, want any, command ...string) {
 	if got, err := send(t.Context(), s.Addr(), command...); err != nil || got != want {
 		t.Errorf("%v = %v, %v; want %v", command, got, err, want)
 	}
-}
-
-// checkRefused returns an error if addr accepts connections.
-func checkRefused(addr string) error {
-	conn, err := net.Dial("tcp", addr)
-	if err != nil {
-		return nil
-	}
-	defer conn.Close()
-	return fmt.Errorf("%s accepts connections", addr)
 }
 
 func eventually(t *testing.T, try func() error) {

@@ -1,6 +1,9 @@
 package redistest
 
-import "fmt"
+import (
+	"fmt"
+	"net"
+)
 
 // clusterBusOffset is the distance from a Cluster node's port to the port on which it talks to its
 // peers. Redis 6 cannot be configured otherwise.
@@ -23,4 +26,14 @@ func reservePort(withClusterBus bool) (port int, release func(), err error) {
 		releaseBus()
 	}
 	return 0, nil, fmt.Errorf("no free pair of ports for a Cluster node: %w", err)
+}
+
+// checkRefused returns an error if addr accepts connections.
+func checkRefused(addr string) error {
+	conn, err := net.DialTimeout("tcp", addr, probeTimeout)
+	if err != nil {
+		return nil
+	}
+	defer conn.Close()
+	return fmt.Errorf("%s accepts connections", addr)
 }

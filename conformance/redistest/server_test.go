@@ -1,7 +1,9 @@
 package redistest
 
 import (
+	"context"
 	"errors"
+	"os/exec"
 	"path/filepath"
 	"strings"
 	"sync"
@@ -56,6 +58,29 @@ func testKillAndRestart(t *testing.T, s *Server) {
 	wantReply(t, s, "value", "GET", "key")
 	Do(t, s.RestartEmpty)
 	wantReply(t, s, nil, "GET", "key")
+}
+
+// Until a child process has executed its program, it has a copy of each listener of its parent.
+func TestEmbeddedServerRestartsWhileProcessesStart(t *testing.T) {
+	s := Start(t, 1, &Config{Kind: Embedded})[0]
+
+	var wg sync.WaitGroup
+	defer wg.Wait()
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	wg.Go(func() {
+		defer cancel()
+		for i := 0; i < 50 && ctx.Err() == nil; i++ {
+			if err := exec.Command("go", "version").Run(); err != nil {
+				t.Error(err)
+				return
+			}
+		}
+	})
+
+	for ctx.Err() == nil {
+		Do(t, s.Restart)
+	}
 }
 
 // Docker Desktop and rootless engines publish ports instead of sharing the host's network.
