@@ -79,8 +79,8 @@ func (e *embedded) remove() error {
 	return nil
 }
 
-// kill also waits until the port is closed. A child process that is just starting has a copy of the listener, which
-// accepts connections and keeps a restart from binding the port.
+// kill stops the server and waits until its port is closed. A child process that is just starting has a copy of the
+// listener, which accepts connections and keeps a restart from binding the port.
 func (e *embedded) kill(ctx context.Context) error {
 	if err := e.remove(); err != nil {
 		return err
