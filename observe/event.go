@@ -35,6 +35,7 @@ type Event struct {
 	Took     time.Duration // how long the call took, the lease was held or the node was down
 	Waited   time.Duration // the time since the call's [Waiting] event, or 0 if there was none
 	Validity time.Duration // how long the lease remains valid without another extension
+	Length   time.Duration // how long a [GracePeriod] lasts
 	Position int           // the position in the lock's queue, starting at 1
 }
 
@@ -102,6 +103,9 @@ const (
 	NodeDown Kind = "node down"
 	// NodeUp means that the node works again. It sets Took.
 	NodeUp Kind = "node up"
+	// GracePeriod means that the node's server has restarted or failed over, so its grants do not count for a while.
+	// It sets Length.
+	GracePeriod Kind = "grace period"
 	// Subscribed means that the node can notify this process's waiters.
 	Subscribed Kind = "subscribed"
 	// Unsubscribed means that it cannot, so waiters poll. Err is nil if the subscription was closed
