@@ -1,42 +1,6 @@
 package main
 
-var ttlMutants = []mutant{
-	// Options per lock, fixed TTLs and minimum hold times.
-	{
-		rule: "Callers with different options do not get each other's leases.",
-		file: "core/engine/localqueue.go",
-		from: "func(c *caller) bool { return c.group == group }",
-		to:   "func(c *caller) bool { return true }",
-		test: "core/engine/TestLockIsNotPassedToACallerWithOtherOptions",
-	},
-	{
-		rule: "A process keeps its position when the next caller has another TTL.",
-		file: "core/engine/localqueue.go",
-		from: "inherited = canceled[i].ticket",
-		to:   "inherited = queueTicket{}",
-		test: "tests/virtual/TestProcessKeepsItsPositionForACallerWithAnotherTTL",
-	},
-	{
-		rule: "A TTL that is too short for the nodes fails no caller with another TTL.",
-		file: "core/engine/delegate.go",
-		from: "c.group == d.group",
-		to:   "true",
-		test: "tests/virtual/TestTTLThatIsTooShortAffectsNoOtherCaller",
-	},
-	{
-		rule: "A caller whose TTL is too short for the nodes lets the rest of its process through.",
-		file: "core/engine/delegate.go",
-		from: "d.hadSlowGrant = true",
-		to:   "",
-		test: "tests/virtual/TestTTLThatIsTooShortAffectsNoOtherCaller",
-	},
-	{
-		rule: "A stalled replica ties up only two connections per lane.",
-		file: "core/internal/transport/batcher.go",
-		from: "n.group.opts.MinReplicas > 0",
-		to:   "false",
-		test: "core/internal/transport/TestOnlyTwoBatchesWaitForReplicasAtATime",
-	},
+var ttlMutants = breaking("a-ttl-changes-only-on-request", []mutant{
 	{
 		rule: "A lock with a fixed TTL is not extended.",
 		file: "core/engine/timing.go",
@@ -52,11 +16,18 @@ var ttlMutants = []mutant{
 		test: "tests/virtual/TestFixedTTLIsNeverPassedOnWithinTheProcess",
 	},
 	{
-		rule: "An owned lock is not repaired.",
-		file: "redlock/grant.go",
-		from: " || g.resource.Spec().NoRepair",
-		to:   "",
-		test: "tests/virtual/TestOwnedLockIsNotRepaired",
+		rule: "Callers with different options do not get each other's leases.",
+		file: "core/engine/localqueue.go",
+		from: "func(c *caller) bool { return c.group == group }",
+		to:   "func(c *caller) bool { return true }",
+		test: "core/engine/TestLockIsNotPassedToACallerWithOtherOptions",
+	},
+	{
+		rule: "A fixed TTL is restored only for the time that remains.",
+		file: "core/engine/acquisition.go",
+		from: "if !a.fixedUntil.IsZero() {",
+		to:   "if false {",
+		test: "tests/virtual/TestFixedTTLIsRestoredOnlyForTheTimeThatRemains",
 	},
 	{
 		rule: "A shorter TTL applies to the lease even if Extend fails.",
@@ -64,6 +35,20 @@ var ttlMutants = []mutant{
 		from: "h.deadline = now.Add(Validity(ttl))",
 		to:   "",
 		test: "tests/virtual/TestShorterTTLAppliesToTheLeaseEvenIfExtendFails",
+	},
+	{
+		rule: "A late extension never shortens the TTL.",
+		file: "core/engine/lua/extend.lua",
+		from: "math.max(ttl, timeLeft(id))",
+		to:   "ttl",
+		test: "tests/virtual/TestLateCallsNeverShortenTheTTL",
+	},
+	{
+		rule: "A late acquire does not undo a call of Extend.",
+		file: "core/engine/lua/acquire.lua",
+		from: "if not holderHasSetTTL then",
+		to:   "if true then",
+		test: "tests/virtual/TestLateCopyOfTheAcquireDoesNotUndoAnExtend",
 	},
 	{
 		rule: "A delayed request for a short TTL does not undo a later Extend.",
@@ -86,96 +71,22 @@ var ttlMutants = []mutant{
 		to:   "if true then",
 		test: "tests/virtual/TestDelayedMinimumHoldTimeSucceedsAndRevivesNoOlderExtend",
 	},
-	{
-		rule: "The pruning of versions continues where it stopped.",
-		file: "core/engine/lua/setttl.lua",
-		from: "'pruneCursor', cursor)",
-		to:   "'pruneCursor', '0')",
-		test: "tests/virtual/TestPruningOfVersionsContinuesWhereItStopped",
-	},
-	{
-		rule: "With several nodes, one that has restarted does not count for Extend until the restart guard is over.",
-		file: "core/engine/lua/setttl.lua",
-		from: "if guarded then return guarded end",
-		to:   "",
-		test: "tests/virtual/TestRestartWithOlderDataDoesNotCountForExtend",
-	},
-	{
-		rule: "A node that has restarted counts for Extend only after the whole restart guard.",
-		file: "core/engine/extension.go",
-		from: "transport.FormatMillis(guard)",
-		to:   "ttl",
-		test: "tests/virtual/TestOneOfTwoNodesDoesNotCountDuringItsGuard",
-	},
-	{
-		rule: "Nine tenths of the restart guard are not enough for Extend.",
-		file: "core/engine/extension.go",
-		from: "transport.FormatMillis(guard)",
-		to:   "transport.FormatMillis(guard * 9 / 10)",
-		test: "tests/virtual/TestOneOfTwoNodesDoesNotCountDuringItsGuard",
-	},
-	{
-		rule: "The restart guard applies to Extend on four or more nodes too.",
-		file: "core/engine/extension.go",
-		from: "guard != 0 && len(r.nodes) > 1",
-		to:   "guard != 0 && len(r.nodes) > 1 && len(r.nodes) < 4",
-		test: "tests/virtual/TestGuardAppliesToExtendOnManyNodes",
-	},
-	{
-		rule: "On a single node, the restart guard does not stop Extend.",
-		file: "core/engine/extension.go",
-		from: "guard != 0 && len(r.nodes) > 1",
-		to:   "guard != 0",
-		test: "tests/virtual/TestSingleNodeExtendsALockRightAfterARestart",
-	},
-	{
-		rule: "A repair does not start a fixed TTL afresh.",
-		file: "redlock/acquire.go",
-		from: "a.StartFixedTTL(oldest.SentAt)",
-		to:   "",
-		test: "tests/virtual/TestFixedTTLIsRestoredOnlyForTheTimeThatRemains",
-	},
-	{
-		rule: "A fixed TTL is restored only for the time that remains.",
-		file: "core/engine/acquisition.go",
-		from: "if !a.fixedUntil.IsZero() {",
-		to:   "if false {",
-		test: "tests/virtual/TestFixedTTLIsRestoredOnlyForTheTimeThatRemains",
-	},
-	{
-		rule: "A reader can change its TTL while its slot is being migrated.",
-		file: "core/engine/lua/acquire.lua",
-		from: "if needsState then",
-		to:   "if false then",
-		test: "tests/virtual/TestTTLCanBeChangedDuringIncidents",
-	},
-	{
-		rule: "Only a primary can say that an owned lock is gone.",
-		file: "owned/lua/read.lua",
-		from: "  requirePrimary()",
-		to:   "",
-		test: "tests/virtual/TestEmptyReplicaCannotSayThatTheLockIsGone",
-	},
-	{
-		rule: "Only a primary can say that an owned lock has another owner.",
-		file: "owned/lua/read.lua",
-		from: "if expectedOwner ~= '' and",
-		to:   "if false and",
-		test: "tests/virtual/TestStaleReplicaCannotSayThatTheLockHasAnotherOwner",
-	},
-	{
-		rule: "The first waiter learns at once that a TTL has been shortened.",
-		file: "core/engine/lua/wake.lua",
-		from: "openQueue().notifyFirst()",
-		to:   "",
-		test: "tests/virtual/TestExtendSetsALongerOrShorterTTL",
-	},
+})
+
+var minimumHoldMutants = breaking("a-minimum-hold-time-outlives-its-holder", []mutant{
 	{
 		rule: "A release keeps others out for the rest of the minimum hold time.",
 		file: "core/engine/lua/release.lua",
 		from: "elseif minHold then",
 		to:   "elseif false then",
 		test: "tests/virtual/TestShortMinimumHoldTimeNeedsNoRoundTrip",
+	},
+	{
+		rule: "The shortcut for releasing an idle mutex does not skip a minimum hold time or a tombstone.",
+		file: "redlock/lua/releaseidle.lua",
+		from: "#ARGV == 3",
+		to:   "true",
+		test: "tests/virtual/TestReleaseShortcutHasTheSameEffect",
 	},
 	{
 		rule: "A release after the deadline respects the minimum hold time.",
@@ -205,4 +116,49 @@ var ttlMutants = []mutant{
 		to:   "false",
 		test: "tests/virtual/TestMinimumHoldTimeAppliesWithinTheProcess",
 	},
-}
+	{
+		rule: "A delayed acquire does not admit an ID during its minimum hold time.",
+		file: "core/engine/lua/acquire.lua",
+		from: " or holds(RELEASED_BY .. id)",
+		to:   "",
+		test: "tests/virtual/TestDelayedCallsDoNotFreeASlotDuringItsMinimumHoldTime",
+	},
+})
+
+var stoppingHolderMutants = breaking("a-stopping-holder-keeps-its-lock", []mutant{
+	{
+		rule: "A missed deadline does not release a lock whose work may be running.",
+		file: "core/engine/held.go",
+		from: "h.loseLocked(observe.Deadline, err, now)",
+		to:   "h.loseLocked(observe.Deadline, err, now); h.sendReleaseLocked()",
+		test: "tests/virtual/TestHolderKeepsTheLockAfterItsDeadlineUntilItReleases",
+	},
+	{
+		rule: "Close does not release a lease whose deadline it is the first to notice.",
+		file: "core/engine/close.go",
+		from: "errs[i] = h.close()",
+		to:   "if errs[i] = h.close(); h.loss != nil { _ = h.current.lease.Release(context.Background()) }",
+		test: "tests/virtual/TestCloseLeavesALostLeaseToItsHolder",
+	},
+	{
+		rule: "A revoked lock keeps others out until its holder releases it or it expires.",
+		file: "admin/lua/revoke.lua",
+		from: "math.max(ttl, 1)",
+		to:   "1",
+		test: "tests/virtual/TestRevokedHolderKeepsOthersOutUntilItReleases",
+	},
+	{
+		rule: "A revoked writer keeps readers out.",
+		file: "redlock/lua/rwmutex.lua",
+		from: "'^%a+:read:'",
+		to:   "'^revoked:'",
+		test: "tests/virtual/TestOnlyARevokedReaderStillSharesWithReaders",
+	},
+	{
+		rule: "A delayed acquire does not admit an ID that has been revoked.",
+		file: "core/engine/lua/acquire.lua",
+		from: "holds(REVOKED_FROM .. id) or ",
+		to:   "",
+		test: "tests/virtual/TestDelayedAcquireDoesNotUndoARevocation",
+	},
+})

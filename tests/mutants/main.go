@@ -16,7 +16,7 @@ import (
 )
 
 var (
-	pattern = flag.String("run", "", "run only the mutants whose rule, file or test matches this `regexp`")
+	pattern = flag.String("run", "", "run only the mutants whose guarantee, rule, file or test matches this `regexp`")
 	verbose = flag.Bool("v", false, "print the output of each test that catches a mutant")
 )
 
@@ -72,7 +72,7 @@ func selectMutants(pattern string) (selected []mutant, err error) {
 		return nil, err
 	}
 	for _, m := range mutants {
-		if filter.MatchString(m.rule + " " + m.file + " " + m.test) {
+		if filter.MatchString(m.guarantee + " " + m.rule + " " + m.file + " " + m.test) {
 			selected = append(selected, m)
 		}
 	}

@@ -12,12 +12,13 @@ import (
 	"strings"
 )
 
-// A mutant is a change to one line that breaks one rule of the library.
+// A mutant is a change to one line that breaks one rule on which a guarantee rests.
 type mutant struct {
-	rule     string
-	file     string // relative to the root of the repository
-	from, to string // from is all or part of a line, and occurs exactly once in the file
-	test     string // the test that must fail, preceded by its directory
+	guarantee string // the anchor of a heading in docs/guarantees.md
+	rule      string
+	file      string // relative to the root of the repository
+	from, to  string // from is all or part of a line, and occurs exactly once in the file
+	test      string // the test that must fail, preceded by its directory
 }
 
 // check returns the output of the test if it passes without the mutant and fails with it, and an error otherwise.

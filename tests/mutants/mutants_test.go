@@ -4,6 +4,8 @@ import (
 	"os"
 	"path"
 	"path/filepath"
+	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -11,9 +13,22 @@ import (
 )
 
 // This test fails if a line that a mutant changes has been edited, or if the mutant's test has been renamed.
+// It also fails if a mutant's guarantee does not exist, or if a safety guarantee has no mutant.
 func TestMutantsApply(t *testing.T) {
 	root, err := repositoryRoot()
 	want.NoError(t, err)
+
+	page, err := os.ReadFile(filepath.Join(root, "docs", "guarantees.md"))
+	want.NoError(t, err)
+	guarantees, safetyGuarantees := parseGuarantees(string(page))
+	if len(safetyGuarantees) == 0 {
+		t.Error(`docs/guarantees.md has no guarantees under "Safety"`)
+	}
+	for _, guarantee := range safetyGuarantees {
+		if !slices.ContainsFunc(mutants, func(m mutant) bool { return m.guarantee == guarantee }) {
+			t.Errorf("no mutant breaks docs/guarantees.md#%s", guarantee)
+		}
+	}
 
 	seen := map[string]bool{}
 	for _, m := range mutants {
@@ -22,6 +37,9 @@ func TestMutantsApply(t *testing.T) {
 		}
 		seen[m.rule] = true
 
+		if !slices.Contains(guarantees, m.guarantee) {
+			t.Errorf("%q: docs/guarantees.md has no guarantee #%s", m.rule, m.guarantee)
+		}
 		if m.from == m.to || strings.Contains(m.from+m.to, "\n") {
 			t.Errorf("%q: the mutant must change exactly one line", m.rule)
 		}
@@ -32,6 +50,27 @@ func TestMutantsApply(t *testing.T) {
 			t.Errorf("%q: there is no test %s", m.rule, m.test)
 		}
 	}
+}
+
+// parseGuarantees returns the anchors that GitHub generates for all guarantees, and for those under "Safety".
+func parseGuarantees(page string) (all, safety []string) {
+	punctuation := regexp.MustCompile(`[^\w -]`)
+	isUnderSafety := false
+	for line := range strings.Lines(page) {
+		level, title, _ := strings.Cut(strings.TrimSpace(line), " ")
+		switch level {
+		case "##":
+			isUnderSafety = title == "Safety"
+		case "###":
+			words := punctuation.ReplaceAllString(strings.ToLower(title), "")
+			anchor := strings.ReplaceAll(words, " ", "-")
+			all = append(all, anchor)
+			if isUnderSafety {
+				safety = append(safety, anchor)
+			}
+		}
+	}
+	return all, safety
 }
 
 func hasTest(t *testing.T, dir, name string) bool {
