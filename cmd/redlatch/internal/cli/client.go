@@ -21,13 +21,13 @@ type node struct {
 }
 
 func (a *app) newNode(ctx context.Context, u *url.URL) (node, error) {
-	certs := &certificates{files: a.tls.overrideFrom(u), reader: &a.files}
+	certs := &certificates{files: a.tls.overrideFrom(u), reader: &a.files, report: a.reportReload}
 	scheme, topology, _ := strings.Cut(u.Scheme, "+")
 	u.Scheme = strings.Replace(scheme, "valkey", "redis", 1) // go-redis knows neither valkey nor valkeys
 	if err := checkNothingIsIgnored(topology, u); err != nil {
 		return node{}, err
 	}
-	if err := certs.files.check(u.Scheme == "rediss"); err != nil {
+	if err := certs.files.check(u); err != nil {
 		return node{}, err
 	}
 	if err := certs.load(ctx); err != nil {

@@ -12,8 +12,8 @@ import (
 
 // A fileReader reads the text files that the user has named. It is safe for concurrent use.
 type fileReader struct {
-	reads  singleflight.Group // so that a file which blocks holds up only one goroutine
-	latest sync.Map           // the text of each file that has been read, by path
+	reads singleflight.Group // so that a file which blocks holds up only one goroutine
+	pipes sync.Map           // the text of each file that can be read only once, by path
 }
 
 // read returns the text of a file, or ctx's error if that ends first. A read that blocks cannot be interrupted, so it
@@ -23,7 +23,7 @@ func (r *fileReader) read(ctx context.Context, path string) (string, error) {
 	case result := <-r.reads.DoChan(path, func() (any, error) { return r.readBlocking(path) }):
 		return result.Val.(string), result.Err
 	case <-ctx.Done():
-		return "", ctx.Err()
+		return "", fmt.Errorf("read %s: %w", path, ctx.Err())
 	}
 }
 
@@ -35,11 +35,12 @@ var lineBreaks = strings.NewReplacer(
 	"\r\n"+byteOrderMark, "\n", "\n"+byteOrderMark, "\n", "\r\n", "\n", "\r", "\n", byteOrderMark, "\n")
 
 func (r *fileReader) readBlocking(path string) (string, error) {
-	if text, wasRead := r.latest.Load(path); wasRead {
-		if info, err := os.Stat(path); err != nil || !info.Mode().IsRegular() {
-			return text.(string), nil // a pipe can be read only once
-		}
+	if text, wasRead := r.pipes.Load(path); wasRead {
+		return text.(string), nil
 	}
+
+	info, err := os.Stat(path) // before the read, after which a writer may remove its pipe
+	isPipe := err == nil && !info.Mode().IsRegular()
 
 	content, err := os.ReadFile(path)
 	if err != nil {
@@ -50,6 +51,8 @@ func (r *fileReader) readBlocking(path string) (string, error) {
 		return "", fmt.Errorf("%s contains NUL bytes, as UTF-16 and binary formats do; save it as UTF-8 text, "+
 			"or if it is a certificate or a key, as PEM", path)
 	}
-	r.latest.Store(path, text)
+	if isPipe {
+		r.pipes.Store(path, text)
+	}
 	return text, nil
 }

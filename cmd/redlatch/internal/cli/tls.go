@@ -11,6 +11,7 @@ import (
 	"net"
 	"net/url"
 	"regexp"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -34,10 +35,14 @@ func (f tlsFiles) overrideFrom(u *url.URL) tlsFiles {
 }
 
 // check returns an error if the files do not fit each other or the URL.
-func (f tlsFiles) check(usesTLS bool) error {
+func (f tlsFiles) check(u *url.URL) error {
+	isTrue := func(value string) bool { return value == "true" || value == "1" } // as in go-redis
+
 	switch {
-	case f != tlsFiles{} && !usesTLS:
+	case f != tlsFiles{} && u.Scheme != "rediss":
 		return errors.New("certificates were given, but the URL does not start with rediss")
+	case f.caCert != "" && slices.ContainsFunc(u.Query()["skip_verify"], isTrue):
+		return errors.New("cacert was given, but skip_verify in the URL accepts any certificate; remove one of them")
 	case (f.cert == "") != (f.key == ""):
 		return errors.New("a client certificate needs both cert and key")
 	default:
@@ -49,6 +54,7 @@ func (f tlsFiles) check(usesTLS bool) error {
 type certificates struct {
 	files  tlsFiles
 	reader *fileReader
+	report func(reloaded tlsFiles, err error) // gets the outcome of each reload, and must not block
 
 	authorities atomic.Pointer[authorities]     // nil for those of the system
 	client      atomic.Pointer[tls.Certificate] // nil for none
@@ -67,9 +73,7 @@ func (c *certificates) dialer(
 ) func(ctx context.Context, network, addr string) (net.Conn, error) {
 	return func(ctx context.Context, network, addr string) (net.Conn, error) {
 		// If a file is half written or its disk hangs, the last good contents must have the time to connect.
-		loadCtx, cancel := context.WithTimeout(ctx, timeout/3)
-		defer cancel()
-		_ = c.load(loadCtx)
+		c.reload(ctx, timeout/3)
 
 		current := config.Clone()
 		if trusted := c.authorities.Load(); trusted != nil {
@@ -82,9 +86,34 @@ func (c *certificates) dialer(
 	}
 }
 
-// load reads the files. A mistake in the authorities does not hold back a new client certificate, or the reverse.
+// load reads the files for the first time.
 func (c *certificates) load(ctx context.Context) error {
 	return cmp.Or(c.loadAuthorities(ctx), c.loadClient(ctx))
+}
+
+// reload reads the files again. A mistake in the authorities does not hold back a new client certificate, or the
+// reverse.
+func (c *certificates) reload(ctx context.Context, timeout time.Duration) {
+	loadCtx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	authoritiesErr, clientErr := c.loadAuthorities(loadCtx), c.loadClient(loadCtx)
+
+	if ctx.Err() == nil { // a dial that was abandoned says nothing about the files
+		c.report(tlsFiles{caCert: c.files.caCert}, authoritiesErr)
+		c.report(tlsFiles{cert: c.files.cert, key: c.files.key}, clientErr)
+	}
+}
+
+// reportReload warns if files could not be reloaded, unless the previous try, for any node, has failed in the same way.
+func (a *app) reportReload(files tlsFiles, err error) {
+	if err == nil {
+		a.reloadFailures.Delete(files)
+		return
+	}
+
+	if previous, _ := a.reloadFailures.Swap(files, err.Error()); previous != err.Error() {
+		go a.warnf("%v; connecting with the last good certificates", err) // a write can block, as on a full pipe
+	}
 }
 
 func (c *certificates) loadAuthorities(ctx context.Context) error {
