@@ -14,7 +14,7 @@ import (
 )
 
 type node struct {
-	addr   string // the host, port and database, or the path of the socket
+	addr   string // the host, port and database, or the path of the socket; with Sentinel, also the primary's name
 	client redis.UniversalClient
 
 	sentinel *redis.FailoverOptions // nil unless the URL is Sentinel's
@@ -36,6 +36,9 @@ func (a *app) newNode(ctx context.Context, u *url.URL) (node, error) {
 
 	n, err := openNode(topology, u, certs, cmp.Or(a.options.Timeout, defaultTimeout))
 	n.addr = u.Host + u.Path
+	if n.sentinel != nil {
+		n.addr = n.sentinel.MasterName + " via Sentinel " + n.addr
+	}
 	return n, err
 }
 

@@ -57,9 +57,27 @@ func (p *prober) querySentinels(ctx context.Context, f *facts) {
 
 // listReplicas returns what one Sentinel knows about each replica.
 func (p *prober) listReplicas(ctx context.Context, sentinelAddr string) ([]map[string]string, error) {
-	opts := p.sentinel
-	sentinel := redis.NewSentinelClient(&redis.Options{
-		Addr:              sentinelAddr,
+	sentinel := openSentinel(p.sentinel, sentinelAddr)
+	defer sentinel.Close()
+	return sentinel.Replicas(ctx, p.sentinel.MasterName).Result()
+}
+
+// findPrimary returns the primary's address according to the first Sentinel that knows it, or "" if none does.
+func findPrimary(ctx context.Context, opts *redis.FailoverOptions) string {
+	for _, addr := range opts.SentinelAddrs {
+		sentinel := openSentinel(opts, addr)
+		hostAndPort := sentinel.GetMasterAddrByName(ctx, opts.MasterName).Val() // the probes report any error
+		sentinel.Close()
+		if len(hostAndPort) == 2 {
+			return net.JoinHostPort(hostAndPort[0], hostAndPort[1])
+		}
+	}
+	return ""
+}
+
+func openSentinel(opts *redis.FailoverOptions, addr string) *redis.SentinelClient {
+	return redis.NewSentinelClient(&redis.Options{
+		Addr:              addr,
 		Dialer:            opts.Dialer, // which also has the TLS configuration
 		Username:          opts.SentinelUsername,
 		Password:          opts.SentinelPassword,
@@ -69,8 +87,6 @@ func (p *prober) listReplicas(ctx context.Context, sentinelAddr string) ([]map[s
 		DialTimeout:       opts.DialTimeout,
 		ReadTimeout:       opts.ReadTimeout,
 	})
-	defer sentinel.Close()
-	return sentinel.Replicas(ctx, opts.MasterName).Result()
 }
 
 func (p *prober) readClusterTimeout(ctx context.Context) (time.Duration, error) {
