@@ -75,6 +75,25 @@ func TestLockWaitsForNodes(t *testing.T) {
 	waiter.wait().expect(0, "locked")
 }
 
+func TestRenewAndUnlockWaitOutAnOutage(t *testing.T) {
+	sh := newShell(t, 1).withEnv("REDLATCH_OWNER=build-1")
+	sh.run(`redlatch lock deploy --ttl 1h`).expect(0)
+	network := startProxy(t, sh.nodes[0])
+	remote := sh.withNodes(network.Addr()).withEnv("REDLATCH_TIMEOUT=500ms")
+
+	network.Refuse()
+	remote.run(`redlatch unlock deploy --force`).expect(69).without("waiting")
+
+	for _, command := range []string{"renew --ttl 1h", "unlock"} {
+		network.Refuse()
+		waiter := remote.start(`redlatch $1 deploy`, command)
+		waiter.await("waiting for the nodes")
+		network.Accept()
+		waiter.wait().expect(0)
+	}
+	sh.run(`redlatch show deploy`).expect(0, "is free")
+}
+
 func TestForcedUnlockSparesRunningProcesses(t *testing.T) {
 	sh := newShell(t, 1).withEnv("REDLATCH_OWNER=operator")
 	sh.run(`redlatch lock deploy --owner build-1 --ttl 1h`).expect(0)

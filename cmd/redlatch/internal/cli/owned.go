@@ -37,7 +37,7 @@ const lockExamples = `  export REDLATCH_OWNER=pipeline-4711
 const renewHelp = `Set the remaining TTL of an owned lock, which may be longer or shorter than
 before.
 
-It never acquires the lock.
+It never acquires the lock. If the nodes are down, it waits for up to 30s.
 
 Exit codes:
 
@@ -47,10 +47,14 @@ Exit codes:
 
 const unlockHelp = `Release an owned lock.
 
-With --force, it releases the lock whoever owns it. It still fails if a running
-process holds the mutex with that name; use revoke for that. The owner is not
-told, so stop its job first. The lock may then pass to a waiter, from which
---force would take it too, so prefer --owner, or follow these steps:
+If the nodes are down, it waits for up to 30s. Exit code 1 or 75 can then also
+mean that an earlier try has released the lock, and its reply was lost.
+
+With --force, it releases the lock whoever owns it, and does not wait for the
+nodes. It still fails if a running process holds the mutex with that name; use
+revoke for that. The owner is not told, so stop its job first. The lock may then
+pass to a waiter, from which --force would take it too, so prefer --owner, or
+follow these steps:
 https://github.com/redlatch/redlatch/blob/main/docs/procedures.md#free-a-stuck-lock
 
 Exit codes:
@@ -126,6 +130,22 @@ func isWorthWaitingFor(err error, owner string) bool {
 	return ready.IsOutage(err)
 }
 
+// waitOutOutage calls try, and repeats it for a while if the nodes are down. The limit does not apply to the first
+// try, because --timeout may be longer.
+func (a *app) waitOutOutage(
+	ctx context.Context, try func(context.Context) (owned.Record, error),
+) (owned.Record, error) {
+	record, err := try(ctx)
+	if !ready.IsOutage(err) || ctx.Err() != nil {
+		return record, err
+	}
+
+	a.warnf("waiting for the nodes: %s", message(err))
+	ctx, cancel := context.WithTimeout(ctx, defaultOutageTimeout)
+	defer cancel()
+	return ready.Wait(ctx, try)
+}
+
 func (a *app) renewCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "renew NAME --owner OWNER --ttl DURATION",
@@ -141,7 +161,9 @@ func (a *app) renewCommand() *cobra.Command {
 		if f.owner == "" {
 			return errNoOwner
 		}
-		record, err := s.ownedLock(args[0]).Renew(ctx, f.owner, f.ttl)
+		record, err := a.waitOutOutage(ctx, func(ctx context.Context) (owned.Record, error) {
+			return s.ownedLock(args[0]).Renew(ctx, f.owner, f.ttl)
+		})
 		if err != nil {
 			return err
 		}
@@ -163,9 +185,10 @@ func (a *app) unlockCommand() *cobra.Command {
 	cmd.MarkFlagsMutuallyExclusive("owner", "force")
 
 	cmd.RunE = a.withStoredLocks(func(ctx context.Context, s *session, args []string) (err error) {
-		lock, record := s.ownedLock(args[0]), owned.Record{Owner: f.owner}
+		lock := s.ownedLock(args[0])
+		var record owned.Record
 		switch {
-		case *force:
+		case *force: // a later try could take the lock from the next owner
 			record, err = lock.ForceRelease(ctx)
 			if errors.Is(err, redlatch.ErrNotAcquired) {
 				err = exitErrorf(exitHeld, "%q is held by a process rather than an owner; use redlatch revoke", args[0])
@@ -173,7 +196,9 @@ func (a *app) unlockCommand() *cobra.Command {
 		case f.owner == "":
 			err = errNoOwner
 		default:
-			err = lock.Release(ctx, f.owner)
+			record, err = a.waitOutOutage(ctx, func(ctx context.Context) (owned.Record, error) {
+				return owned.Record{Owner: f.owner}, lock.Release(ctx, f.owner)
+			})
 		}
 		if err != nil {
 			return err
