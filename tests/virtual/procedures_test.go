@@ -399,6 +399,29 @@ func TestProcedureFreeAStuckLock(t *testing.T) {
 	})
 }
 
+func TestProcedureFreeALockWhoseReleaseWasForgotten(t *testing.T) {
+	skipIfShort(t)
+	run(t, 1, func(w *world) {
+		healthy, with := w.newProcess(), settings{nodes: "a"}
+		lease := w.lock(service.Locker(healthy.Provider, service.Leader))
+		_, err := healthy.OwnedLock(service.Owned).TryAcquire(w.ctx, "finished", time.Hour, nil)
+		w.mustSucceed(err)
+		w.nodes[0].Save()
+		w.release(lease)
+		w.mustSucceed(healthy.OwnedLock(service.Owned).Release(w.ctx, "finished"))
+		w.nodes[0].FailOver(sim.KeepSaved)
+
+		command := w.connect(with)()
+		holders := w.holdersOf(command, service.Leader)
+		wantEqual(w, "holders after the failover", len(holders), 1)
+		time.Sleep(time.Until(holders[0].Until) + fewRoundTrips)
+		wantEqual(w, "holders once the lock is due to expire", len(w.holdersOf(command, service.Leader)), 0)
+
+		w.wantNoError(command.OwnedLock(service.Owned).Release(w.ctx, "finished"))
+		wantEqual(w, "owners after another release", len(w.holdersOf(command, service.Owned)), 0)
+	})
+}
+
 func TestProcedureFreeALockWhoseHolderCannotBeStopped(t *testing.T) {
 	skipIfShort(t)
 	run(t, 3, func(w *world) {

@@ -15,8 +15,10 @@ import (
 const askHelp = `Ask the holders of a lock to release it.
 
 The request reaches programs that use Lease.ReleaseRequested, and commands that
-were started with "redlatch run --ask-signal". They are free to ignore it, and
-exit code 0 does not mean that any holder was listening. The exit code is 1 if
+were started with "redlatch run --ask-signal". They are free to ignore it. So an
+election's leader steps down only if its own function listens for the request.
+
+Exit code 0 does not mean that any holder was listening. The exit code is 1 if
 there is no process to ask, for example because the lock is free, is an owned
 lock, or is held through another library.`
 
