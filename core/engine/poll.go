@@ -74,7 +74,7 @@ func (a *Acquisition) pollDelay(roundTrip time.Duration) (delay, usual time.Dura
 
 	handOver := max(tuning.MinPolledHandOver, tuning.RoundTripsPerHandOver*roundTrip)
 	servedAtOnce := min(max(spec.Capacity, 1), tuning.MaxServedAtOnce)
-	if spec.Type == "rw" { // even a writer may be waiting behind readers
+	if spec.HasReaders { // even a writer may be waiting behind readers
 		servedAtOnce = tuning.MaxServedAtOnce
 	}
 

@@ -8,7 +8,7 @@ import (
 // permits of a semaphore.
 type Spec struct {
 	// Type is "mutex", "rw", "semaphore" or "owned lock" for this module's locks. It appears in errors and events, and
-	// locks of different types are never the same lock. The waiters of an "rw" lock poll as for a shared one.
+	// locks of different types are never the same lock. No code may test for a particular one.
 	Type      string
 	Kind      *Kind
 	Algorithm Algorithm
@@ -35,6 +35,10 @@ type Spec struct {
 	// 1 and 1, and a reader has a Weight of 0. They do not enforce anything, but decide how many of a
 	// process's callers wait on the nodes at once, and how often they poll.
 	Capacity, Weight int
+
+	HasReaders bool // the lock has a read side, so several waiters may be served at once, even ahead of a writer
+	HasPermits bool // the lock is a semaphore, whose holders each take some of its permits
+	MayBeOwned bool // the lock may also be held as an owned lock, whose record is under another key
 
 	// FirstNodeOnly restricts the lock to the engine's first node.
 	FirstNodeOnly bool
