@@ -27,6 +27,9 @@ func resourceOf(lock Lock) (*engine.Resource, error) {
 		resource, err = engine.Resolve(lock.Unwrap())
 	case interface{ Locker() core.Locker }: // a semaphore
 		resource, err = engine.Resolve(lock.Locker())
+	default: // such as a lease, which also has a name
+		err = fmt.Errorf("redlatch: %w: %T is not a lock; pass the mutex, reader-writer lock, semaphore or owned lock "+
+			"itself, such as provider.Mutex(name)", core.ErrInvalid, lock)
 	}
 
 	if err == nil && resource == nil {
