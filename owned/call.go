@@ -31,7 +31,12 @@ func (c *call) run(ctx context.Context, checkArguments func(*Lock) error, work f
 	if err := c.set.check(checkArguments); err != nil {
 		return c.report(ctx, start, err)
 	}
-	workCtx, end, err := engine.BeginWork(ctx, c.set.resources())
+
+	begin := engine.BeginWork
+	if c.operation == observe.Release {
+		begin = engine.BeginRelease
+	}
+	workCtx, end, err := begin(ctx, c.set.resources())
 	if err != nil {
 		return c.report(ctx, start, err)
 	}

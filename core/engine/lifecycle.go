@@ -92,6 +92,18 @@ func (l *lifecycle) setRunning(w runningWork, isRunning bool) {
 	}
 }
 
+// runsMoreThanReleases reports whether any work is running that is not a call from [BeginRelease].
+func (l *lifecycle) runsMoreThanReleases() bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for running := range l.running {
+		if w, isCall := running.(*work); !isCall || !w.isRelease {
+			return true
+		}
+	}
+	return false
+}
+
 // runningLocks returns the sorted names of the locks that running work still needs. No mutex may be held.
 func (l *lifecycle) runningLocks() (names []string) {
 	l.mu.Lock()

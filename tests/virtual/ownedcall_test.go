@@ -71,6 +71,97 @@ func TestClosingWaitsForAWholeCallOnAnOwnedSet(t *testing.T) {
 	}
 }
 
+// Checks docs/guarantees.md#nothing-is-left-behind.
+func TestInterruptedWorkCanReleaseItsOwnedLocks(t *testing.T) {
+	for name, tt := range map[string]struct {
+		interrupt func(*world, *process) error
+		cause     error
+	}{
+		"Close": {func(_ *world, p *process) error { return p.Close() }, redlatch.ErrClosed},
+		"a loss during Shutdown": {func(w *world, p *process) error {
+			shutdown := w.inBackground(func() error { return p.Shutdown(w.ctx) })
+			w.revoke(w.newProcess().mutex())
+			return shutdown.result(time.Minute)
+		}, redlatch.ErrRevoked},
+	} {
+		runNamed(t, name, 3, func(w *world) {
+			w.ownSet("abc", "alice", time.Hour)
+			p := w.newProcess()
+			lease := w.lock(p.mutex())
+			step := w.inBackground(func() error {
+				return lease.Run(w.ctx, func(ctx context.Context) error {
+					<-ctx.Done()
+					wantEqual(w, "the step was interrupted", errors.Is(context.Cause(ctx), tt.cause), true)
+					time.Sleep(timeout / 2)
+
+					w.wantError(errorOf(p.ownedSet("ab").Renew(w.ctx, "alice", time.Hour)), redlatch.ErrClosed)
+					w.wantNoError(p.ownedSet("ab").Release(ctx, "alice"))
+					w.wantNoError(errorOf(p.OwnedLock("c").ForceRelease(w.ctx)))
+					return nil
+				})
+			})
+
+			w.wantNoError(tt.interrupt(w, p))
+			p.machine.Kill()
+			_ = step.result(noDelay)
+			w.wantOwners("- - -")
+		})
+	}
+}
+
+func TestHolderOutsideRunCanReleaseItsOwnedLocksWhileTheProviderWaits(t *testing.T) {
+	runOn1And3(t, func(w *world) {
+		w.ownSet("ab", "alice", time.Hour)
+		p := w.newProcess()
+		lease := w.lock(p.mutex())
+		p.setRoundTrip(20 * ms)
+
+		w.wantError(p.Shutdown(w.withTimeout(time.Second)), context.DeadlineExceeded)
+		w.wantNoError(p.OwnedLock("a").Release(w.ctx, "alice"))
+
+		cleanup := w.inBackground(func() error {
+			<-lease.Context().Done()
+			return p.OwnedLock("b").Release(w.ctx, "alice")
+		})
+		w.wantNoError(p.Close())
+		p.machine.Kill()
+		w.wantNoError(cleanup.result(noDelay))
+		w.wantOwners("- - -")
+	})
+}
+
+// The releases overlap, so there is always one in flight.
+func TestStreamOfReleasesDoesNotKeepAProviderOpen(t *testing.T) {
+	const roundTrip = 20 * ms
+	for way, closeProvider := range waysToClose {
+		runNamed(t, way, 1, func(w *world) {
+			p := w.newProcess()
+			lease := w.lock(p.mutex())
+			p.setRoundTrip(roundTrip)
+			go lease.Run(w.ctx, func(context.Context) error { time.Sleep(time.Second); return nil })
+
+			var streams []*waiter
+			for range 3 {
+				time.Sleep(roundTrip / 3)
+				streams = append(streams, w.waitFor(func(ctx context.Context) (_ *redlatch.Lease, err error) {
+					for err = owned.ErrNotLocked; errors.Is(err, owned.ErrNotLocked) && ctx.Err() == nil; {
+						err = p.OwnedLock("a").Release(ctx, "alice")
+					}
+					return nil, err
+				}))
+			}
+
+			closed := w.inBackground(func() error { return closeProvider(p) })
+			time.Sleep(time.Second / 2)
+			w.wantWaiting(streams...)
+			w.wantNoError(closed.result(time.Second))
+			for _, stream := range streams {
+				w.wantError(stream.result(roundTrip), redlatch.ErrClosed)
+			}
+		})
+	}
+}
+
 func TestShutdownNamesTheOwnedLocksThatItCouldNotUndo(t *testing.T) {
 	runOn1And3(t, func(w *world) {
 		p := w.newProcess()
