@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/redlatch/redlatch"
 	"github.com/redlatch/redlatch/core"
@@ -21,12 +22,16 @@ var holder = fence.Token("a", 7)
 
 // lock acquires a lock on a node of its own, whose grant has the given fields.
 func lock(t *testing.T, newLock func(*redlatch.Provider) redlatch.Locker, grant ...any) *redlatch.Lease {
+	return fake.Lock(t, newLock(newProvider(t, grant...)))
+}
+
+func newProvider(t *testing.T, grant ...any) *redlatch.Provider {
 	node := fake.NewNode()
 	node.On("acquire", fake.Reply(append([]any{int(engine.OK)}, grant...)))
 	locks, err := redlatch.New(nil, node.Basic())
 	want.NoError(t, err)
 	t.Cleanup(func() { locks.Close() })
-	return fake.Lock(t, newLock(locks))
+	return locks
 }
 
 func lockMutex(t *testing.T, name string, token int) *redlatch.Lease {
@@ -280,6 +285,42 @@ func TestInvalidHolderIsRefusedBeforeAnyStatement(t *testing.T) {
 			want.ErrorIs(t, err, redlatch.ErrInvalid)
 			want.ErrorContains(t, err, test.want)
 			want.Equal(t, "statements", len(s.statements), 0)
+		}
+	}
+}
+
+// Checks docs/guarantees.md#a-fence-loses-no-update.
+func TestReleasedLeaseIsRefusedBeforeAnyStatement(t *testing.T) {
+	live, released := lockMutex(t, "a", 1), lockMutex(t, "b", 2)
+	all := core.JoinLeases(t.Context(), live, released)
+	want.NoError(t, released.Release(t.Context()))
+
+	for _, holder := range []fence.Holder{released, job{released}, all, job{all}, fence.All(live, released)} {
+		for _, f := range functions {
+			s := newServer()
+			err := s.present(t, f, "fences", holder)
+			want.ErrorIs(t, err, fence.ErrStaleToken)
+			want.ErrorIsNot(t, err, redlatch.ErrInvalid)
+			want.ErrorContains(t, err, `fence: lock "b", token 2: stale fencing token: the lease has been released`)
+			want.Equal(t, "statements", len(s.statements), 0)
+		}
+	}
+}
+
+// A last step that must finish relies on this.
+func TestDatabaseDecidesAboutALeaseThatWasLostOrClosed(t *testing.T) {
+	lost := lockMutex(t, "a", 7)
+	want.NoError(t, lost.HoldAtMost(time.Millisecond))
+	<-lost.Lost()
+
+	locks := newProvider(t, 7)
+	closed := fake.Lock(t, locks.Mutex("a"))
+	want.NoError(t, locks.Close())
+	want.ErrorIs(t, context.Cause(closed.Context()), redlatch.ErrReleased)
+
+	for _, holder := range []fence.Holder{lost, closed, core.JoinLeases(t.Context(), closed)} {
+		for _, f := range functions {
+			want.NoError(t, newServer().present(t, f, "fences", holder))
 		}
 	}
 }

@@ -33,9 +33,10 @@ const (
 //
 // That takes one statement, however many locks the holder stands for.
 //
-// The error wraps [ErrStaleToken] if a higher token is stored, and redlatch.ErrInvalid if the holder or the table's
-// name is not valid. That name may have a schema, as in "app.fences", but no quotes. At REPEATABLE READ and above, the
-// error can also be SQLSTATE 40001; then start the transaction again, under the same lease.
+// The error wraps [ErrStaleToken] if a higher token is stored or the lease has been released, and redlatch.ErrInvalid
+// if the holder or the table's name is not valid. That name may have a schema, as in "app.fences", but no quotes. At
+// REPEATABLE READ and above, the error can also be SQLSTATE 40001; then start the transaction again, under the same
+// lease.
 //
 // A lock's name that has a NUL byte or invalid UTF-8 gets redlatch.ErrInvalid too. The server refuses one that has more
 // than about 2,700 bytes after compression.
