@@ -38,12 +38,16 @@ func HoldSeats(ctx context.Context, locks *redlatch.Provider, cartID string, sea
 
 // CheckOut calls sell in a fenced transaction, if the cart still holds its seats. It may run in another process than
 // [HoldSeats]. It leaves the locks to expire, and sell must check that the seats have not been sold.
+//
+// After [fence.ErrStaleToken], the cart has lost its hold, and must call HoldSeats again.
 func CheckOut(
 	ctx context.Context, locks *redlatch.Provider, db *pgxpool.Pool, cartID string, seats []int,
 	sell func(pgx.Tx) error,
 ) error {
+	set := seatSet(locks, seats)
+
 	// Renew sets the time that is left, so less than holdTime would cut the hold short if the payment fails.
-	records, err := seatSet(locks, seats).Renew(ctx, cartID, holdTime) // fails if any seat is gone
+	records, err := set.Renew(ctx, cartID, holdTime) // fails if any seat is gone
 	if err != nil {
 		return err
 	}
@@ -51,10 +55,12 @@ func CheckOut(
 	for i, record := range records { // in the order of the seats
 		tokens = append(tokens, fence.Token(seatName(seats[i]), record.Token))
 	}
-	return pgx.BeginFunc(ctx, db, func(tx pgx.Tx) error {
-		if err := fence.Pgx(ctx, tx, "fences", fence.All(tokens...)); err != nil { // before any read
-			return err
-		}
-		return sell(tx)
-	})
+
+	err = inFencedTx(ctx, db, fence.All(tokens...), sell)
+	if errors.Is(err, fence.ErrStaleToken) {
+		// If a failover has forgotten a later owner, the cart still holds the seats, and HoldSeats would only renew the
+		// stale tokens. If this release fails, the next CheckOut repeats it.
+		_ = set.Release(ctx, cartID)
+	}
+	return err
 }

@@ -29,6 +29,19 @@ func TestFailedPaymentDoesNotShortenTheHold(t *testing.T) {
 	}
 }
 
+func TestCartWithAStaleTokenCanHoldItsSeatsAgain(t *testing.T) {
+	t.Parallel()
+	ctx, db, locks := t.Context(), startPostgres(t), redlatchtest.New(t, nil)
+	createAccounts(t, db)
+	seats, sell := []int{7, 8}, func(pgx.Tx) error { return nil }
+	check(t, fences.HoldSeats(ctx, locks, "cart", seats))
+	forgottenTakeover(t, db, "seat/8")
+
+	wantStale(t, fences.CheckOut(ctx, locks, db, "cart", seats, sell), "seat/8")
+	check(t, fences.HoldSeats(ctx, locks, "cart", seats))
+	check(t, fences.CheckOut(ctx, locks, db, "cart", seats, sell))
+}
+
 func TestCartThatHasLostASeatCannotCheckOut(t *testing.T) {
 	t.Parallel()
 	ctx, db, locks := t.Context(), startPostgres(t), redlatchtest.New(t, nil)

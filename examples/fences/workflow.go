@@ -2,6 +2,7 @@ package fences
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"time"
 
@@ -51,7 +52,8 @@ func serviceLockName(service string) string { return "service/" + service }
 // calls to other services an idempotency key, made of the run's ID and n.
 //
 // After any error, it is safe to call Step again. But if the error wraps [owned.ErrNotLocked] or an [*owned.HeldError],
-// the set is lost, and another run may have changed the services. Then give up the run, and release the set.
+// the set is lost, and another run may have changed the services. Then give up the run, and release the set. That
+// includes a set whose tokens are stale although it can be renewed, because a failover has forgotten a later owner.
 //
 // Each step costs a mutex, a renewal, a read and two transactions. If a replica dies, the run waits for up to the
 // mutex's Expiry. A step that hangs keeps the mutex, so give ctx a timeout well below [RunTTL].
@@ -75,14 +77,18 @@ func (r Run) Step(ctx context.Context, locks *redlatch.Provider, db *pgxpool.Poo
 		}
 
 		// The set's tokens stop a former run. All replicas of this run share them, so only the lease stops a paused one.
-		tokens := []fence.Holder{lease}
+		var tokens []fence.Holder
 		for i, record := range records {
 			tokens = append(tokens, fence.Token(serviceLockName(r.Services[i]), record.Token))
 		}
-		holder := fence.All(tokens...)
+		setTokens := fence.All(tokens...)
+		holder := fence.All(lease, setTokens)
 
 		// A former holder can commit the step until the tokens are presented, so read again.
 		err = inFencedTx(ctx, db, holder, func(tx pgx.Tx) error { return tx.QueryRow(ctx, readNext, r.ID).Scan(&next) })
+		if errors.Is(err, fence.ErrStaleToken) && isStale(ctx, db, setTokens) { // a retry gets only a new lease
+			return fmt.Errorf("%w: %w", owned.ErrNotLocked, err)
+		}
 		if err != nil || n < next {
 			return err
 		}
@@ -100,4 +106,10 @@ func (r Run) Step(ctx context.Context, locks *redlatch.Provider, db *pgxpool.Poo
 			return save(ctx, tx)
 		})
 	})
+}
+
+// isStale reports whether the fence refuses holder. It returns false if it cannot tell.
+func isStale(ctx context.Context, db *pgxpool.Pool, holder fence.Holder) bool {
+	err := inFencedTx(ctx, db, holder, func(pgx.Tx) error { return nil })
+	return errors.Is(err, fence.ErrStaleToken)
 }

@@ -13,6 +13,8 @@ import (
 	"github.com/redlatch/redlatch"
 	"github.com/redlatch/redlatch/admin"
 	"github.com/redlatch/redlatch/examples/fences"
+	"github.com/redlatch/redlatch/fence"
+	"github.com/redlatch/redlatch/owned"
 	"github.com/redlatch/redlatch/redlatchtest"
 )
 
@@ -87,6 +89,42 @@ func TestRunThatHasLostItsSetCannotCommit(t *testing.T) {
 	}, addOne)
 	wantStale(t, err, "service/api")
 	wantBalances(t, db, 101, 101)
+}
+
+// forgottenTakeover has an admin take a lock and present its token. No other provider sees that node, just as a
+// promoted replica has not seen its primary's last writes.
+func forgottenTakeover(t *testing.T, db *pgxpool.Pool, name string) {
+	record, err := redlatchtest.New(t, nil).OwnedLock(name).TryAcquire(t.Context(), "admin", fences.RunTTL, nil)
+	check(t, err)
+	check(t, pgxClient(db).present(t, fence.Token(name, record.Token)))
+}
+
+func TestRunIsGivenUpOnlyIfTheTokensOfItsSetAreStale(t *testing.T) {
+	t.Parallel()
+	ctx, db := t.Context(), startPostgres(t)
+	_, locks := startRun(t, db)
+
+	paused := beforeStatement(t, db, "begin", 1, func() { forgottenTakeover(t, db, run.Owner()) })
+	err := run.Step(ctx, locks, paused, 0, noWork, addOne)
+	wantStale(t, err, run.Owner())
+	if errors.Is(err, owned.ErrNotLocked) {
+		t.Errorf("got %v, although only the lease is stale", err)
+	}
+	check(t, run.Step(ctx, locks, db, 0, noWork, addOne))
+
+	forgottenTakeover(t, db, "service/api")
+	err = run.Step(ctx, locks, db, 1, noWork, addOne)
+	wantStale(t, err, "service/api")
+	if !errors.Is(err, owned.ErrNotLocked) {
+		t.Fatalf("got %v, which invites a retry that can never succeed", err)
+	}
+
+	check(t, run.Set(locks).Release(ctx, run.Owner()))
+	next := fences.Run{ID: 2, Services: run.Services}
+	_, err = next.Set(locks).TryAcquire(ctx, next.Owner(), fences.RunTTL, nil)
+	check(t, err)
+	check(t, next.Step(ctx, locks, db, 0, noWork, addOne))
+	wantBalances(t, db, 102, 102)
 }
 
 func TestStepsCommitOnceAndInOrder(t *testing.T) {

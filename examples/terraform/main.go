@@ -74,7 +74,12 @@ func (b *backend) lock(r *http.Request, body []byte) ([]byte, error) {
 	}
 
 	// Terraform reads the state next, so a delayed write of an earlier run must be rejected from now on.
-	return nil, b.store(r, record.Token)
+	err = b.store(r, record.Token)
+	if errors.Is(err, owned.ErrNotLocked) {
+		// The token is stale, and this run would get it again for as long as it holds the lock.
+		_ = b.stateLock(r).Release(r.Context(), lockID(body))
+	}
+	return nil, err
 }
 
 func (b *backend) unlock(r *http.Request, body []byte) (_ []byte, err error) {

@@ -154,6 +154,21 @@ func TestWriteIsRejectedIfLockIsForcedAfterTheCheck(t *testing.T) {
 	b.want("GET", "", "", 404, "")
 }
 
+// The locks are on a server of their own, whose failover forgets that Grace has taken the lock over.
+func TestLockWithAStaleTokenIsGivenUp(t *testing.T) {
+	servers := redistest.Start(t, 2, nil)
+	promoted, former := startReplica(t, servers[0]), startReplica(t, servers[1])
+	promoted.want("LOCK", "", adaInfo, 200, "")
+	former.want("LOCK", "", graceInfo, 200, "")
+	key := "terraform:state:" + t.Name()
+	promoted.client.HSet(t.Context(), key, "token", former.client.HGet(t.Context(), key, "token").Val())
+
+	promoted.want("POST", "?ID="+adaID, firstState, 409, "")
+	promoted.want("LOCK", "", adaInfo, 409, "")
+	promoted.want("LOCK", "", adaInfo, 200, "")
+	promoted.want("POST", "?ID="+adaID, firstState, 200, "")
+}
+
 // beforeStore is a go-redis hook that runs just before storeScript is sent.
 type beforeStore func()
 
