@@ -9,9 +9,9 @@ import (
 
 // Every error from a lock wraps one of these, a context's error, or a [NodeError].
 var (
-	// ErrNotAcquired means that another client holds the lock or is ahead in its queue. The error's
-	// message says which. If the call ended because its context did, the error also wraps the
-	// context's error.
+	// ErrNotAcquired means that the lock is held, perhaps by the caller itself, or that others are ahead
+	// in its queue. The error's message says which. If the call ended because its context did, the error also
+	// wraps the context's error.
 	//
 	// If too many nodes fail to reach a quorum, the error wraps a [NodeError] for each of them instead
 	// of ErrNotAcquired. An HTTP handler can thus answer 409 for a busy lock and 503 for an outage.
@@ -36,7 +36,7 @@ var (
 	ErrReleased = errors.New("lease released")
 
 	// ErrNotRun accompanies the error of redlatch.Do, redlatch.DoWithLease or [Lease.Run] if, and only if, the
-	// function was never called.
+	// function was never called. It says nothing about the caller's earlier steps, such as a Do before this one.
 	ErrNotRun = errors.New("function was not run")
 
 	// ErrDeadlock means that Lock would wait for a lease that its own context carries. See

@@ -23,8 +23,8 @@ type Locker interface {
 	// just as the lock is granted, Lock may still return a lease, which must be released as usual.
 	Lock(ctx context.Context) (*Lease, error)
 
-	// TryLock acquires the lock without waiting. Its error wraps [ErrNotAcquired] if another client
-	// holds the lock or is waiting for it.
+	// TryLock acquires the lock without waiting. Its error wraps [ErrNotAcquired] if the lock is held, even by the
+	// caller, or others are waiting for it. It never returns [ErrDeadlock].
 	TryLock(ctx context.Context) (*Lease, error)
 }
 

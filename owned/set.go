@@ -39,7 +39,8 @@ func All(locks ...*Lock) *Set { return &Set{slices.Clone(locks)} }
 // If owner already holds all the locks, the HeldError has SameOwner and describes the lock that expires first;
 // [Set.Renew] returns all the records. If owner holds only some and the rest are free, it names one of owner's, without
 // SameOwner. Then call again without that lock, and finally renew the whole set. Do not release the set, because
-// another call may be relying on those locks.
+// another call may be relying on those locks. An error that names owner and has Revoked is about a revoked lock
+// instead.
 func (s *Set) TryAcquire(ctx context.Context, owner string, ttl time.Duration, data []byte) ([]Record, error) {
 	return s.acquire(ctx, (*acquireCall).try, owner, ttl, data)
 }
