@@ -60,9 +60,9 @@ func (w readyWait) Lock(ctx context.Context) (*Lease, error) {
 // HoldAtLeast returns a Locker whose lock no other client gets for d after it was acquired, even if it is
 // released earlier, the provider is closed or the process dies. d may be longer than the lock's Expiry.
 //
-// For a job that several replicas start by their own clocks, call TryLock: with Lock or [Do], each replica would wait
-// and then run the job too. Make d half of the time between two runs. With the whole of that time, a run that starts
-// slightly early would be skipped; such a d suits a rate limit, as in "at most once an hour".
+// With TryLock, that makes a rate limit, as in "at most once an hour". With Lock or [Do], each caller would wait and
+// then run too. For a job that several replicas start on a schedule, follow docs/guide.md#run-a-scheduled-job-once in
+// the repository, because a bare TryLock skips the job after a restart.
 //
 // Unless d is between 1 ms and one year, every operation returns [ErrInvalid].
 func HoldAtLeast(l Locker, d time.Duration) Locker {

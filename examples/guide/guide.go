@@ -139,14 +139,27 @@ func runEvery(ctx context.Context, mutex *redlatch.Mutex, period time.Duration, 
 
 // runOncePerTick is called by every replica at each tick of a schedule, and runs the job on one of them.
 func runOncePerTick(ctx context.Context, mutex *redlatch.Mutex, period time.Duration, job Work) error {
-	lease, err := redlatch.HoldAtLeast(mutex, period/2).TryLock(ctx)
+	start := time.Now().Round(0) // uses the wall clock, which goes on while a machine is suspended
+
+	lock := redlatch.Within(mutex, 5*time.Second)                                   // outlasts split votes
+	lock = redlatch.Within(redlatch.WaitForReady(lock), min(period/8, time.Minute)) // outlasts a restart
+	lease, err := lock.Lock(ctx)
 	if errors.Is(err, redlatch.ErrNotAcquired) {
 		return nil // another replica has this tick
 	}
 	if err != nil {
 		return err
 	}
-	return lease.Run(ctx, job)
+
+	return lease.Run(ctx, func(ctx context.Context) error {
+		if time.Since(start) > period/8 {
+			return errors.New("this replica was paused, so another may have run the job")
+		}
+		if err := lease.HoldAtLeast(ctx, period/2); err != nil {
+			return err
+		}
+		return job(ctx)
+	})
 }
 
 func isRunning(ctx context.Context, mutex *redlatch.Mutex) (bool, error) {

@@ -3,8 +3,6 @@ package guide
 import (
 	"context"
 	"log"
-	"math/rand/v2"
-	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -12,7 +10,10 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/redis/go-redis/v9"
+
 	"github.com/redlatch/redlatch"
+	"github.com/redlatch/redlatch/conformance/redistest"
 	"github.com/redlatch/redlatch/redlatchtest"
 )
 
@@ -40,7 +41,7 @@ func TestScheduledJobRunsOncePerPeriodAfterStaggeredStarts(t *testing.T) {
 	})
 }
 
-// A pausingContext pauses a replica the first time that it waits for a tick. Timers are never late in virtual time.
+// A pausingContext lets a test pause a replica when it uses its context. Timers are never late in virtual time.
 type pausingContext struct {
 	context.Context
 	pause func()
@@ -80,54 +81,131 @@ func TestScheduledJobSkipsAnOversleptTick(t *testing.T) {
 	}
 }
 
-// A tick records what the replicas did at one tick of the schedule.
-type tick struct {
-	runs       int
-	lastReturn time.Time // of runOncePerTick
-}
+const day = 24 * time.Hour
 
-// This test uses the real clock. Virtual time has no jitter, and so hides a hold time that is too long.
-func TestScheduledJobRunsOncePerTickOnRealClocks(t *testing.T) {
-	t.Parallel()
-	const period, maxJitter = 600 * time.Millisecond, 30 * time.Millisecond
-	skews := []time.Duration{0, 10 * time.Millisecond, 100 * time.Millisecond}
+// runTick calls runOncePerTick on a replica for each delay, and returns how often the job ran.
+func runTick(t *testing.T, nodes []*redlatchtest.Node, period time.Duration, delays ...time.Duration) int32 {
+	var runs atomic.Int32
+	job := func(context.Context) error { runs.Add(1); return nil }
 
-	var mu sync.Mutex
-	ticks := make([]tick, 16)
-	start := time.Now()
-	dueAt := func(i int) time.Time { return start.Add(time.Duration(i) * period) }
-
-	node := &redlatchtest.Node{}
 	var replicas sync.WaitGroup
-	for _, skew := range skews {
-		mutex := redlatchtest.New(t, nil, node).Mutex("digest")
+	for _, delay := range delays {
+		mutex := redlatchtest.New(t, nil, nodes...).Mutex("digest")
 		replicas.Go(func() {
-			for i := range ticks {
-				time.Sleep(time.Until(dueAt(i).Add(skew + rand.N(maxJitter))))
-				runs := 0
-				check(t, runOncePerTick(t.Context(), mutex, period, func(context.Context) error { runs++; return nil }))
-
-				mu.Lock()
-				ticks[i] = tick{ticks[i].runs + runs, time.Now()}
-				mu.Unlock()
-			}
+			time.Sleep(delay)
+			check(t, runOncePerTick(t.Context(), mutex, period, job))
 		})
 	}
 	replicas.Wait()
+	return runs.Load()
+}
 
-	// The recipe requires the replicas to be less than half a period apart. A stalled machine can break that, for the
-	// tick itself or for the one before, whose hold then reaches into it.
-	isLate := func(i int) bool { return i >= 0 && ticks[i].lastReturn.Sub(dueAt(i)) > period/2-maxJitter }
-	var checked []int
-	for i := range ticks {
-		if !isLate(i) && !isLate(i-1) {
-			checked = append(checked, ticks[i].runs)
+func TestTickRunsOnceIfReplicasAreLessThanThreeEighthsOfAPeriodApart(t *testing.T) {
+	for _, period := range []time.Duration{10 * time.Second, time.Minute, day} {
+		synctest.Test(t, func(t *testing.T) {
+			nodes := []*redlatchtest.Node{{}}
+			late := period*3/8 - 100*time.Millisecond
+
+			// The second tick has only the late replica, whose hold must not cost the third.
+			for i, delays := range [][]time.Duration{{0, late}, {late}, {0}} {
+				next := time.Now().Add(period)
+				if runs := runTick(t, nodes, period, delays...); runs != 1 {
+					t.Errorf("with a period of %v, tick %d ran %d times", period, i+1, runs)
+				}
+				time.Sleep(time.Until(next))
+			}
+		})
+	}
+}
+
+func TestTickRunsOnceAfterAShortOutage(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		node := &redlatchtest.Node{}
+		node.Fail(nil)
+		time.AfterFunc(50*time.Second, node.Recover)
+		wantMessage(t, redlatchtest.New(t, nil, node).Ping(t.Context()), "refused")
+
+		if runs := runTick(t, []*redlatchtest.Node{node}, day, 0, 0, time.Second); runs != 1 {
+			t.Errorf("the job ran %d times", runs)
 		}
+	})
+}
+
+func TestTickFailsAfterAMinuteOfOutage(t *testing.T) {
+	withTwoProcesses(t, func(t *testing.T, a, _ *redlatch.Provider, node *redlatchtest.Node) {
+		node.Fail(nil)
+		start := time.Now()
+		wantMessage(t, runOncePerTick(t.Context(), a.Mutex("digest"), day, succeed), "refused")
+		if took := time.Since(start); took != time.Minute {
+			t.Errorf("gave up after %v, want a minute", took)
+		}
+	})
+}
+
+func TestTickRunsOnceAfterSplitVotes(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		// Two rivals each keep a minority for longer than TryLock retries, and neither runs the job.
+		nodes := []*redlatchtest.Node{{}, {}, {}}
+		for _, node := range nodes[:2] {
+			minority := redlatchtest.New(t, nil, node).Mutex("digest")
+			go func() { check(t, redlatch.Do(t.Context(), minority, workFor(2*time.Second))) }()
+		}
+		synctest.Wait()
+		if _, err := redlatchtest.New(t, nil, nodes...).Mutex("digest").TryLock(t.Context()); err == nil {
+			t.Fatal("the votes are not split")
+		}
+
+		if runs := runTick(t, nodes, day, 0, 0, 0); runs != 1 {
+			t.Errorf("the job ran %d times", runs)
+		}
+	})
+}
+
+// A replica that still waited would get the lock that the node has forgotten.
+func TestTickIsNotRepeatedAfterALaterLossOfData(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		node := &redlatchtest.Node{}
+		var fault sync.WaitGroup
+		defer fault.Wait()
+		fault.Go(func() { time.Sleep(6 * time.Second); node.Restart() })
+
+		if runs := runTick(t, []*redlatchtest.Node{node}, day, 0, 0); runs != 1 {
+			t.Errorf("the job ran %d times", runs)
+		}
+	})
+}
+
+func TestPausedReplicaNeitherRunsTheTickNorKeepsTheLock(t *testing.T) {
+	withTwoProcesses(t, func(t *testing.T, a, b *redlatch.Provider, _ *redlatchtest.Node) {
+		paused := pausingContext{t.Context(), func() {
+			if isGranted, _ := isRunning(t.Context(), b.Mutex("digest")); isGranted {
+				time.Sleep(10 * time.Second)
+			}
+		}}
+		wantMessage(t, runOncePerTick(paused, a.Mutex("digest"), time.Minute, succeed), "was paused")
+		check(t, redlatch.Do(t.Context(), redlatch.Within(b.Mutex("digest"), 0), succeed))
+	})
+}
+
+// This test needs a real server, because a redlatchtest.Node has no grace period.
+func TestTickRunsAfterARestart(t *testing.T) {
+	servers := redistest.Start(t, 1, &redistest.Config{AppendOnly: true})
+	redistest.NeedReal(t, servers)
+	client := redis.NewClient(&redis.Options{Addr: servers[0].Addr()})
+	defer client.Close()
+	locks, err := newProvider(client)
+	if err != nil {
+		t.Fatal(err)
 	}
-	if len(checked) < 4 {
-		t.Fatalf("the replicas were on time for only %d of %d ticks", len(checked), len(ticks))
-	}
-	if slices.Min(checked) != 1 || slices.Max(checked) != 1 {
-		t.Errorf("runs per tick = %v, want one each", checked)
+	defer locks.Close()
+
+	check(t, locks.Ping(t.Context()))
+	redistest.Do(t, servers[0].Restart)
+	wantMessage(t, locks.Ping(t.Context()), "RESTARTED")
+
+	runs := 0
+	check(t, runOncePerTick(t.Context(), locks.Mutex("digest"), day, func(context.Context) error { runs++; return nil }))
+	if runs != 1 {
+		t.Errorf("the job ran %d times", runs)
 	}
 }
