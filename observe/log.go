@@ -3,9 +3,9 @@ package observe
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"log/slog"
 	"runtime"
-	"strconv"
 	"sync"
 	"time"
 
@@ -21,11 +21,12 @@ const (
 // Log returns an observer that writes to logger, or to [slog.Default] if logger is nil.
 //
 // A node going down, a lost lease, a failed release, a renewal that finds its owned lock gone, a subscription that the
-// server refuses and dropped events are logged at level Warn. A node recovering and a call of Lock that waited for 10 s
-// or more are logged at level Info. Everything else is logged at level Debug.
+// server refuses and dropped events are logged at level Warn. A node recovering, the start of a grace period and a call
+// of Lock that waited for 10 s or more are logged at level Info. Everything else is logged at level Debug.
 //
 // Losing a thousand leases at once does not flood the log. After five similar events, Log writes only
-// the latest one every 10 s, with the number that it skipped as the attribute "skipped".
+// the latest one every 10 s, with the number that it skipped as the attribute "skipped". Events with
+// different reasons are not similar.
 //
 // Each record has its event's time. A throttled record repeats that as the attribute "at", because slog's
 // default handler prints the time of writing instead.
@@ -113,19 +114,18 @@ func (l *eventLogger) endPeriod(key string, b *burst) {
 	l.write(*latest, attrs...)
 }
 
-// burstKey returns the same string for similar events, or "" for events that are never throttled.
+// burstKey returns the same string for similar events, or "" for events that are never throttled. Harmless
+// events must not share a key with serious ones, which they would push out of the log.
 func (e *Event) burstKey() string {
 	switch {
-	case e.Kind == NodeDown, e.Kind == NodeUp:
-		return "node " + strconv.Itoa(e.Node) + e.Addr
-	case e.Kind == Unsubscribed:
-		return "subscription " + strconv.Itoa(e.Node) + e.Addr
-	case e.Kind == Lost, e.Kind == Dropped, e.isFailedRelease():
-		return string(e.Kind)
-	case e.isOwnedFailure():
-		return "owned " + string(e.Operation)
+	case e.Kind == NodeDown, e.Kind == NodeUp: // these share a key, so that the last record has the node's state
+		return fmt.Sprintln("node", e.Node, e.Addr)
+	case e.Kind == GracePeriod, e.Kind == Unsubscribed:
+		return fmt.Sprintln(e.Kind, e.level(), e.Node, e.Addr)
+	case e.Kind == Lost, e.Kind == Dropped, e.isFailedRelease(), e.isOwnedFailure():
+		return fmt.Sprintln(e.Kind, e.Operation, e.Reason)
 	case e.Waited >= longWaitTime:
-		return "wait for " + e.Type + " " + e.Lock
+		return fmt.Sprintln("wait", e.Reason, e.Type, e.Lock)
 	default:
 		return ""
 	}
@@ -145,7 +145,7 @@ func (e *Event) level() slog.Level {
 	case e.Kind == NodeDown, e.Kind == Lost, e.Kind == Dropped,
 		e.isFailedRelease(), e.isOwnedFailure(), subscriptionRefused:
 		return slog.LevelWarn
-	case e.Kind == NodeUp, e.Waited >= longWaitTime:
+	case e.Kind == NodeUp, e.Kind == GracePeriod, e.Waited >= longWaitTime:
 		return slog.LevelInfo
 	default:
 		return slog.LevelDebug
@@ -172,6 +172,7 @@ var messages = map[Kind]string{
 	Released:        "lease released",
 	Lost:            "lease lost",
 	Abandoned:       "release abandoned on a node",
+	GracePeriod:     "grace period started",
 	Dropped:         "events dropped",
 }
 
@@ -213,6 +214,7 @@ func (l *eventLogger) write(e Event, extra ...slog.Attr) {
 	addIf(e.Took != 0, slog.Duration("took", e.Took))
 	addIf(e.Waited != 0, slog.Duration("waited", e.Waited))
 	addIf(e.Validity != 0, slog.Duration("validity", e.Validity))
+	addIf(e.Length != 0, slog.Duration("length", e.Length))
 	addIf(e.Position != 0, slog.Int("position", e.Position))
 	addIf(e.Count != 0, slog.Int("count", e.Count))
 

@@ -83,6 +83,7 @@ func TestLogLevelsAndMessages(t *testing.T) {
 		{observe.Event{Kind: observe.OwnedCall, Operation: observe.Release}, "DEBUG", "owned release succeeded"},
 		{observe.Event{Kind: observe.Unsubscribed, Err: denied}, "WARN", "unsubscribed"},
 		{observe.Event{Kind: observe.NodeUp}, "INFO", "node up"},
+		{observe.Event{Kind: observe.GracePeriod}, "INFO", "grace period started"},
 		{observe.Event{Kind: observe.Acquired, Waited: 10 * time.Second}, "INFO", "lock acquired"},
 		{observe.Event{Kind: observe.Acquired, Waited: 9 * time.Second}, "DEBUG", "lock acquired"},
 		{observe.Event{Kind: observe.Released}, "DEBUG", "lease released"},
@@ -102,12 +103,12 @@ func TestLogWritesOnlyTheFieldsThatAreSet(t *testing.T) {
 	log(observe.Event{Kind: "new", Node: -1})
 	log(observe.Event{
 		Kind: "new", Lock: "m", Type: "rw", Shared: true, ID: "x", Token: 7, Addr: "host", Reason: observe.Outage,
-		Err: io.EOF, Took: 1, Waited: 2, Validity: 3, Position: 4, Count: 5,
+		Err: io.EOF, Took: 1, Waited: 2, Validity: 3, Length: 6, Position: 4, Count: 5,
 	})
 	want.Equal(t, "log", buffer.take(), []string{
 		`level=DEBUG msg="redlatch: new"`,
 		`level=DEBUG msg="redlatch: new" lock=m type=rw shared=true id=x token=7 node=0 addr=host reason=outage ` +
-			`err=EOF took=1ns waited=2ns validity=3ns position=4 count=5`,
+			`err=EOF took=1ns waited=2ns validity=3ns length=6ns position=4 count=5`,
 	})
 }
 
@@ -138,6 +139,45 @@ func TestLogThrottlesSimilarEvents(t *testing.T) {
 		loseLeases(100)
 		want.Equal(t, "lines at the start of the next burst", len(buffer.take()), 5)
 	})
+}
+
+func TestBurstDoesNotHideADifferentEvent(t *testing.T) {
+	type event = observe.Event
+	failedRelease := ownedCall(observe.Release, observe.Outage)
+
+	for name, tt := range map[string]struct{ frequent, rare event }{
+		"releases that find nothing": {ownedCall(observe.Release, observe.Missing), failedRelease},
+		"invalid releases":           {ownedCall(observe.Release, observe.Invalid), failedRelease},
+		"revoked owners": {
+			ownedCall(observe.Renew, observe.Revoked), ownedCall(observe.Renew, observe.Missing),
+		},
+		"revoked leases": {
+			event{Kind: observe.Lost, Reason: observe.Revoked}, event{Kind: observe.Lost, Reason: observe.Missing},
+		},
+		"unneeded subscriptions": {
+			event{Kind: observe.Unsubscribed}, event{Kind: observe.Unsubscribed, Err: errors.New("NOPERM denied")},
+		},
+		"successful waits": {
+			event{Kind: observe.Acquired, Waited: time.Minute},
+			event{Kind: observe.NotAcquired, Waited: time.Minute, Reason: observe.Outage},
+		},
+		"a node's failures":            {event{Kind: observe.NodeDown}, event{Kind: observe.GracePeriod}},
+		"a node's grace periods":       {event{Kind: observe.GracePeriod}, event{Kind: observe.NodeDown}},
+		"another node's grace periods": {event{Kind: observe.GracePeriod, Node: 1}, event{Kind: observe.GracePeriod}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			fake.Run(t, func(t *testing.T) {
+				log, buffer := newLog(slog.LevelDebug)
+				for range 6 {
+					log(tt.frequent)
+				}
+				want.Equal(t, "lines for the burst", len(buffer.take()), 5)
+
+				log(tt.rare)
+				want.Equal(t, "lines for the other event", len(buffer.take()), 1)
+			})
+		})
+	}
 }
 
 func TestThrottledRecordHasTheTimeOfItsEvent(t *testing.T) {
