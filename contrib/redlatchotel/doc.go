@@ -29,8 +29,9 @@
 //
 // These are not about any one lock:
 //
-//   - nodes.down, extension.failures: nodes whose latest call failed, and failed extensions, by lock.node.index and
-//     lock.node.address. With redigo, the address needs NewAt.
+//   - nodes.down, extension.failures, grace_periods: nodes whose latest call failed, failed extensions, and the grace
+//     periods that restarts and failovers have started, by lock.node.index and lock.node.address. With redigo, the
+//     address needs NewAt, and go-redis has none with Sentinel.
 //   - events.dropped: events that the observer was too slow for.
 //
 // # Traces

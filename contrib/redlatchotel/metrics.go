@@ -20,7 +20,7 @@ type metrics struct {
 	oldestLease, longestStall                              metric.Float64ObservableGauge
 	waiting, held, nodesDown                               metric.Int64UpDownCounter
 
-	lost, releaseFailures, extensionFailures, dropped metric.Int64Counter
+	lost, releaseFailures, extensionFailures, gracePeriods, dropped metric.Int64Counter
 }
 
 func newMetrics(meter metric.Meter) (*metrics, error) {
@@ -52,6 +52,8 @@ func newMetrics(meter metric.Meter) (*metrics, error) {
 			"Releases that no quorum confirmed at the first try"),
 		extensionFailures: b.counter("lock.client.extension.failures", "{failure}",
 			"Extensions that failed on a node"),
+		gracePeriods: b.counter("lock.client.grace_periods", "{period}",
+			"Grace periods that began after a restart or a failover"),
 		dropped: b.counter("lock.client.events.dropped", "{event}", "Events that the observer was too slow for"),
 	}
 
@@ -89,6 +91,8 @@ func (m *metrics) observe(e observe.Event, g group) {
 		m.nodesDown.Add(ctx, 1, nodeOption(e.Node, e.Addr))
 	case observe.NodeUp:
 		m.nodesDown.Add(ctx, -1, nodeOption(e.Node, m.activity.endOutage(e)))
+	case observe.GracePeriod:
+		m.gracePeriods.Add(ctx, 1, nodeOption(e.Node, e.Addr))
 	case observe.Dropped:
 		m.dropped.Add(ctx, int64(e.Count))
 	}
