@@ -11,6 +11,7 @@ import (
 	"github.com/redlatch/redlatch"
 	"github.com/redlatch/redlatch/admin"
 	"github.com/redlatch/redlatch/election"
+	"github.com/redlatch/redlatch/owned"
 )
 
 const (
@@ -25,12 +26,15 @@ type alert struct {
 }
 
 // In each incident the listed alerts must fire, and no others.
-var incidents = []struct {
+type incident struct {
 	name     string
 	start    func(*service)
 	duration time.Duration // the default is troubleTime
 	want     []alert
-}{
+}
+
+// These happen to a service that uses leases.
+var incidents = []incident{
 	{
 		name:     "healthy",
 		duration: 15 * time.Minute,
@@ -73,6 +77,7 @@ var incidents = []struct {
 			// Calls fail both before and after a scrape, so Prometheus sees their number rise.
 			time.Sleep(scrapeInterval - 8*time.Second)
 			s.failNodes(16*time.Second, 0, 1, 2)
+			time.AfterFunc(16*time.Second, s.reportGracePeriod)
 			for range 15 {
 				s.mutex(0, "order/1").TryLock(s.ctx)
 				time.Sleep(time.Second)
@@ -175,22 +180,14 @@ var incidents = []struct {
 		},
 	},
 	{
-		name: "the nodes lose their data",
-		start: func(s *service) {
-			for _, node := range s.nodes {
-				node.Restart()
-			}
-		},
-		want: []alert{{"RedlatchLeaseLost", "", "", time.Minute}},
+		name:  "the nodes lose their data",
+		start: (*service).restartNodes,
+		want:  []alert{{"RedlatchLeaseLost", "", "", time.Minute}},
 	},
 	{
-		name: "the release of an owned lock fails",
-		start: func(s *service) {
-			lock := s.own("order/9")
-			s.failNodes(5*time.Second, 1, 2)
-			lock.Release(s.ctx, "cart")
-		},
-		want: []alert{{"RedlatchOwnedCallFailed", "", "order", time.Minute}},
+		name:  "the release of an owned lock fails",
+		start: func(s *service) { s.failRelease("order/9") },
+		want:  []alert{{"RedlatchOwnedCallFailed", "", "order", time.Minute}},
 	},
 	{
 		name: "an operator revokes an owned lock",
@@ -212,6 +209,114 @@ var incidents = []struct {
 	},
 }
 
+// These happen to a service that has only owned locks.
+var ownedIncidents = []incident{
+	{
+		name: "owners are displaced or come too late",
+		start: func(s *service) {
+			s.displaceOwner("order/9")
+
+			expired := s.own("order/10")
+			time.Sleep(2 * time.Minute)
+			s.renew(expired, owned.ErrNotLocked)
+		},
+	},
+	{
+		name: "releases find nothing to free",
+		start: func(s *service) {
+			s.reportGracePeriod()
+			lock := s.own("order/9")
+			for _, step := range []struct {
+				owner string
+				want  error
+			}{{"another cart", redlatch.ErrNotAcquired}, {"cart", nil}, {"cart", owned.ErrNotLocked}} {
+				if err := lock.Release(s.ctx, step.owner); !errors.Is(err, step.want) {
+					s.t.Errorf("got the error %v, want %v", err, step.want)
+				}
+			}
+		},
+	},
+	{
+		name:     "a planned failover beside a displaced owner",
+		duration: 55 * time.Minute,
+		start: func(s *service) {
+			s.displaceOwner("order/9")
+			time.AfterFunc(40*time.Minute, s.reportGracePeriod)
+		},
+	},
+	{
+		name:     "the nodes lose many locks beside a displaced owner",
+		duration: 50 * time.Minute,
+		start: func(s *service) {
+			s.displaceOwner("order/9")
+			for i := range 20 {
+				s.startHeartbeat(fmt.Sprint("order/", 100+i))
+			}
+			time.Sleep(40 * time.Minute)
+			s.restartNodes()
+			s.reportGracePeriod()
+		},
+		want: []alert{
+			{"RedlatchOwnedCallFailed", "", "catalog", 41 * time.Minute},
+			{"RedlatchOwnedCallFailed", "", "order", 43 * time.Minute},
+		},
+	},
+	{
+		name:     "a replica's first missing lock, long after the other's",
+		duration: 22 * time.Minute,
+		start: func(s *service) {
+			s.renewMissingLock()
+			time.Sleep(20 * time.Minute)
+			s.reportGracePeriod()
+			s.renew(s.replicas[1].locks.OwnedLock("order/gone"), owned.ErrNotLocked)
+		},
+		want: []alert{{"RedlatchOwnedCallFailed", "", "order", 21 * time.Minute}},
+	},
+	{
+		name: "the nodes come back empty after an outage",
+		start: func(s *service) {
+			s.failNodes(time.Minute, 0, 1, 2)
+			time.Sleep(time.Minute)
+			s.restartNodes()
+
+			// Only writes are sure to reach a node that was down, and so show that it has recovered.
+			s.startHeartbeat("export")
+		},
+		want: []alert{{"RedlatchOwnedCallFailed", "", "catalog", 2 * time.Minute}},
+	},
+	{
+		name:  "a release fails",
+		start: func(s *service) { s.failRelease("order/9") },
+		want:  []alert{{"RedlatchOwnedCallFailed", "", "order", time.Minute}},
+	},
+	{
+		name:  "one node fails",
+		start: func(s *service) { s.failNodes(troubleTime, 0) },
+		want:  []alert{{"RedlatchNodeDown", "", "", 6 * time.Minute}},
+	},
+	{
+		name:  "a majority fails",
+		start: func(s *service) { s.failNodes(troubleTime, 1, 2) },
+		want: []alert{
+			{"RedlatchOutage", "owned lock", "", 5*time.Minute + 30*time.Second},
+			{"RedlatchNodeDown", "", "", 6 * time.Minute},
+		},
+	},
+	{
+		name: "a majority hangs",
+		start: func(s *service) {
+			for _, node := range s.nodes[1:] {
+				node.Hang()
+				time.AfterFunc(troubleTime, node.Recover)
+			}
+		},
+		want: []alert{
+			{"RedlatchOutage", "owned lock", "", 5*time.Minute + 30*time.Second},
+			{"RedlatchNodeDown", "", "", 6 * time.Minute},
+		},
+	},
+}
+
 func (a alert) labels() string {
 	labels := fmt.Sprintf("alertname=%q", a.name)
 	if a.lockType != "" {
@@ -223,7 +328,13 @@ func (a alert) labels() string {
 	return "{" + labels + "}"
 }
 
-func TestAlertsMatchIncidents(t *testing.T) {
+func TestAlertsMatchIncidents(t *testing.T) { testIncidents(t, (*service).useLeases, incidents) }
+
+func TestAlertsMatchIncidentsWithOnlyOwnedLocks(t *testing.T) {
+	testIncidents(t, (*service).useOwnedLocks, ownedIncidents)
+}
+
+func testIncidents(t *testing.T, setUp func(*service), incidents []incident) {
 	promtool := findProgram(t, "promtool")
 	for _, incident := range incidents {
 		t.Run(incident.name, func(t *testing.T) {
@@ -249,19 +360,19 @@ func TestAlertsMatchIncidents(t *testing.T) {
 				})
 			}
 
-			record(t, end, incident.start).verify(t, promtool, checks...)
+			record(t, end, setUp, incident.start).verify(t, promtool, checks...)
 		})
 	}
 }
 
-func TestEachMissingOwnedLockFiresTheAlertOnce(t *testing.T) {
+func TestEachFailedReleaseFiresTheAlertOnce(t *testing.T) {
 	promtool := findProgram(t, "promtool")
 	t.Parallel()
 	const gap, second = 4 * time.Minute, 21 * time.Minute
 
-	recorded := record(t, second+time.Minute, func(s *service) {
-		s.renewMissingLock()
-		time.AfterFunc(second, s.renewMissingLock)
+	recorded := record(t, second+time.Minute, (*service).useOwnedLocks, func(s *service) {
+		time.AfterFunc(second, func() { s.failRelease("order/10") })
+		s.failRelease("order/9")
 	})
 	for _, values := range recorded {
 		if scrape := int((warmUp + gap) / scrapeInterval); scrape < len(values) {

@@ -3,6 +3,7 @@ package monitoring
 import (
 	"encoding/json"
 	"fmt"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -30,11 +31,24 @@ func panelQueries(t *testing.T) map[string][]string {
 	return queries
 }
 
+func TestDashboardListsEveryKindOfJob(t *testing.T) {
+	promtool := findProgram(t, "promtool")
+	t.Parallel()
+
+	quoted := regexp.MustCompile(`"label_values\((.*), job\)"`).FindStringSubmatch(readFile(t, dashboardFile))[1]
+	selector := strings.ReplaceAll(quoted, `\"`, `"`)
+	hasJob := check{query: "group by (job) (" + selector + ")", want: map[string]float64{`{job="shop"}`: 1}}
+
+	for _, setUp := range []func(*service){(*service).useLeases, (*service).useOwnedLocks} {
+		record(t, 0, setUp, func(*service) {}).verify(t, promtool, hasJob)
+	}
+}
+
 func TestPanelsShowWhatHappened(t *testing.T) {
 	promtool := findProgram(t, "promtool")
 	const healthy, trouble = 3 * time.Minute, 5 * time.Minute
 
-	recorded := record(t, trouble, func(s *service) {
+	recorded := record(t, trouble, (*service).useLeases, func(s *service) {
 		s.startHolding(s.mutex(0, "order/9"), time.Hour)
 		s.startHolding(s.mutex(1, "order/9"), orderTime)
 		s.every(10*time.Second, func() { s.replicas[0].locks.OwnedLock("order/gone").Renew(s.ctx, "cart", time.Minute) })

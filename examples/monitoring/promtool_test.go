@@ -35,12 +35,13 @@ func findProgram(t *testing.T, name string) string {
 // A recording has the value of each time series at each scrape, or "_" if it had none.
 type recording map[string][]string
 
-// record runs a service in virtual time and scrapes it. After the warm-up it calls interfere, and then continues
-// for the given duration.
-func record(t *testing.T, duration time.Duration, interfere func(*service)) recording {
+// record runs a service in virtual time and scrapes it. It calls setUp at the start and interfere after the
+// warm-up, and then continues for the given duration.
+func record(t *testing.T, duration time.Duration, setUp, interfere func(*service)) recording {
 	r := recording{}
 	synctest.Test(t, func(t *testing.T) {
 		s := startService(t)
+		setUp(s)
 		time.AfterFunc(warmUp, func() { interfere(s) })
 
 		for scrape := range int((warmUp+duration)/scrapeInterval) + 1 {

@@ -20,6 +20,7 @@ func TestPrometheusServerNoticesFailedNode(t *testing.T) {
 	t.Parallel()
 
 	s := startService(t)
+	s.useLeases()
 	var targets []string
 	for _, replica := range s.replicas {
 		server := httptest.NewServer(replica.metrics)
@@ -34,6 +35,7 @@ func TestPrometheusServerNoticesFailedNode(t *testing.T) {
 		t.Errorf("the healthy service has %d alerts (error: %v)", results, err)
 	}
 
+	s.reportGracePeriod()
 	s.renewMissingLock()
 	awaitResult(t, addr, `ALERTS{alertname="RedlatchOwnedCallFailed", alertstate="firing"}`)
 	awaitResult(t, addr, panelQueries(t)["Calls on owned locks"][0])
