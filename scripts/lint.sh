@@ -11,6 +11,12 @@ lint_module() {
 	go run "$golangci_lint" run --allow-serial-runners --show-stats=false
 }
 
+# vet_for OS ARCH runs go vet for another platform. That compiles every dependency, which takes a third of the time
+# without optimizations.
+vet_for() {
+	GOOS=$1 GOARCH=$2 go vet -gcflags='all=-N -l -dwarf=false' ./...
+}
+
 root_has_no_dependencies() {
 	[ "$(go list -m all)" = "$root_module" ] || fail "the root module must use only the standard library"
 }
@@ -28,9 +34,9 @@ for module in $(modules); do
 	step "$module" lint_module
 done
 for module in $(published_modules); do
-	step "$module" env GOOS=linux GOARCH=arm go vet ./... # finds constants that overflow a 32-bit int
-	step "$module" env GOOS=darwin GOARCH=arm64 go vet ./...
-	step "$module" env GOOS=windows GOARCH=amd64 go vet ./...
+	step "$module" vet_for linux arm # finds constants that overflow a 32-bit int
+	step "$module" vet_for darwin arm64
+	step "$module" vet_for windows amd64
 done
 step . find_visible -name '*.lua' -exec luacheck --quiet --no-color {} +
 step . root_has_no_dependencies
