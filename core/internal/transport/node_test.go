@@ -2,6 +2,7 @@ package transport_test
 
 import (
 	"context"
+	"slices"
 	"strconv"
 	"testing"
 
@@ -24,6 +25,31 @@ func TestOnlyUncachedScriptsAreSentAgain(t *testing.T) {
 		}
 		want.Equal(t, "size of the second batch", server.Last("work").BatchSize, 2)
 	})
+}
+
+func TestPipelineHasEachSourceOnce(t *testing.T) {
+	noScript := fake.Reply(core.ErrNoScript)
+	for name, tt := range map[string]struct {
+		secondTrip []fake.Handler
+		sources    int
+	}{
+		"a server":                        {[]fake.Handler{fake.OK}, 1},
+		"a proxy that reorders the calls": {[]fake.Handler{fake.OK, noScript, noScript, fake.OK}, 3},
+	} {
+		fake.Subtest(t, name, func(t *testing.T) {
+			server := fake.NewNode()
+			node := newNode(t, nil, server)
+			occupyAllSlots(t, node, server, fake.After(10*ms, fake.OK))
+			earlier := server.Count("work")
+
+			server.On("work", append([]fake.Handler{noScript, noScript, noScript}, tt.secondTrip...)...)
+			for _, p := range sendMany(t, node, "key", 3) {
+				want.NoError(t, p.wait().Err)
+			}
+			withSource := slices.DeleteFunc(server.Calls("work")[earlier:], func(c fake.Call) bool { return !c.HasSource })
+			want.Equal(t, "sources", len(withSource), tt.sources)
+		})
+	}
 }
 
 // The second trip, for the uncached script, never leaves the client. The other call has run all the same.
