@@ -18,7 +18,7 @@ func (b *batcher) hasRoomLocked(calls, bytes int) bool {
 	case calls < tuning.SmallCallsInFlight/b.maxInFlight:
 		return true
 	default:
-		return b.inFlight > b.smallBatches && float64(bytes) < b.bytesPerSecond*b.timePerBatch().Seconds()
+		return b.inFlight > b.smallBatches && float64(bytes) < b.rateLocked()*b.timePerBatch().Seconds()
 	}
 }
 
@@ -27,16 +27,25 @@ func (b *batcher) timePerBatch() time.Duration {
 	return b.node.group.opts.Timeout / time.Duration(2*b.maxInFlight)
 }
 
-// recordRateLocked learns from a batch that has been answered. A quick one may have been too small to show the full
-// rate, so only a slow one lowers the estimate. ReplySize does not count, because the replies may have been shorter.
+// rateLocked returns the bytes per second at which a batch is expected to be answered, or 0 if that is unknown. An old
+// measurement does not count, because the network may have slowed down since.
+func (b *batcher) rateLocked() float64 {
+	if time.Since(b.rateMeasuredAt) > b.timePerBatch() {
+		return 0
+	}
+	return b.bytesPerSecond
+}
+
+// recordRateLocked learns from a batch that has been answered. A quick one with a much lower rate says nothing, because
+// it may have been too small. ReplySize does not count, because the replies may have been shorter.
 func (b *batcher) recordRateLocked(calls []*Call, took time.Duration) {
 	bytes := 0
 	for _, c := range calls {
 		bytes += c.size()
 	}
 
-	if rate := float64(bytes) / took.Seconds(); rate > b.bytesPerSecond || took > b.timePerBatch() {
-		b.bytesPerSecond = rate
+	if rate := float64(bytes) / took.Seconds(); rate > b.rateLocked()/2 || took > b.timePerBatch() {
+		b.bytesPerSecond, b.rateMeasuredAt = rate, time.Now()
 	}
 }
 

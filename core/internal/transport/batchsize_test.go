@@ -41,6 +41,22 @@ func TestBatchesGrowOnlyWhileTheServerAnswersQuickly(t *testing.T) {
 	})
 }
 
+// The network may have slowed down, which single calls are too small to show.
+func TestOldRateIsForgotten(t *testing.T) {
+	for name, pause := range map[string]time.Duration{"idle": time.Second, "with single calls": 50 * ms} {
+		fake.Subtest(t, name, func(t *testing.T) {
+			server := fake.NewNode()
+			node := newNode(t, nil, server)
+			sendBurst(t, node, server, "key")
+			for range time.Second / pause {
+				time.Sleep(pause)
+				want.NoError(t, callErr(t, node))
+			}
+			want.Equal(t, "the next burst starts small", sendBurst(t, node, server, "key") > 1, true)
+		})
+	}
+}
+
 func TestBatchesStopGrowingAtTheirLimit(t *testing.T) {
 	fake.Run(t, func(t *testing.T) {
 		server := fake.NewNode()
