@@ -1,6 +1,7 @@
 package engine_test
 
 import (
+	"context"
 	"slices"
 	"strconv"
 	"sync/atomic"
@@ -116,16 +117,16 @@ func TestSeveralLossesCauseOneCheckOfAllLeases(t *testing.T) {
 	})
 }
 
-func TestBriefLeasesAreNotChecked(t *testing.T) {
+func TestOnlyLeasesThatAreHeldAtTheEndOfAnIntervalAreChecked(t *testing.T) {
 	fake.Run(t, func(t *testing.T) {
 		node := fake.NewNode()
 		m := newMutex(t, nil, node)
-		for range 5 {
+		for range 7 {
 			lease := fake.Lock(t, m)
-			synctest.Sleep(990 * ms)
+			synctest.Sleep(300 * ms)
 			want.NoError(t, lease.Release(t.Context()))
 		}
-		want.Equal(t, "checks", node.Count("check"), 0)
+		want.Equal(t, "checks", node.Millis("check"), []int{1000, 2000})
 	})
 }
 
@@ -141,16 +142,59 @@ func TestChecksCanBeTurnedOff(t *testing.T) {
 	})
 }
 
+func TestHungShardDoesNotStopAnotherFromResendingChecks(t *testing.T) {
+	fake.Run(t, func(t *testing.T) {
+		node := &shardedNode{Node: fake.NewNode()}
+		node.hasMoved.Store(true)
+		eng := fake.NewEngine[core.Scripter](t, nil, node)
+		fake.Lock(t, redlock.NewMutex(eng, "other"))
+		lease := fake.Lock(t, redlock.NewMutex(eng, "lone"))
+
+		var copies atomic.Int64
+		node.On("check", func(c fake.Call) any {
+			if c.Keys[0] == "lone" && copies.Add(1) > tuning.MaxCheckResendsInFlight {
+				return fake.Refuse(c)
+			}
+			return fake.Hang(c)
+		})
+		synctest.Sleep(tuning.GracePeriod)
+		want.ErrorIs(t, context.Cause(lease.Context()), core.ErrLost)
+	})
+}
+
+// Its copies would congest a slow link.
+func TestLargeBatchOfChecksIsNotResent(t *testing.T) {
+	const count = 500
+	fake.Run(t, func(t *testing.T) {
+		node := fake.NewNode()
+		holdLeases(t, count, nil, node)
+		node.On("check", fake.Refuse, fake.After(150*ms, func(c fake.Call) any {
+			if c.BatchSize > tuning.MaxChecksPerInterval {
+				return fake.Hang(c)
+			}
+			return fake.OK(c)
+		}))
+		synctest.Sleep(3 * time.Second)
+
+		large := slices.DeleteFunc(node.Calls("check"), func(c fake.Call) bool {
+			return c.BatchSize <= tuning.MaxChecksPerInterval
+		})
+		want.Equal(t, "checks in large batches", len(large), node.Last("check").BatchSize)
+	})
+}
+
 func TestHungNodeGetsOneCheckAtATimeAndDelaysNoOther(t *testing.T) {
 	fake.Run(t, func(t *testing.T) {
 		nodes := fake.NewNodes(3)
 		nodes[0].On("check", fake.Hang)
 		unbatched := struct{ core.Scripter }{nodes[0]} // a batcher would hold back further checks by itself
-		lease := fake.Lock(t, newMutex[core.Scripter](t, &core.Options{Timeout: 2500 * ms}, unbatched, nodes[1], nodes[2]))
-		synctest.Sleep(5500 * ms)
+		lease := fake.Lock(t, newMutex[core.Scripter](t, nil, unbatched, nodes[1], nodes[2]))
+		synctest.Sleep(4100 * ms)
 
-		want.Equal(t, "checks of the hung node", nodes[0].Millis("check"), []int{1000, 4000})
-		want.Equal(t, "checks of another", nodes[1].Millis("check"), []int{1000, 2000, 3000, 4000, 5000})
+		sentAt := nodes[0].Millis("check")
+		sentAt = slices.Delete(sentAt, 1, 1+tuning.MaxCheckResendsInFlight)
+		want.Equal(t, "checks of the hung node, without their copies", sentAt, []int{1000, 4000})
+		want.Equal(t, "checks of another", nodes[1].Millis("check"), []int{1000, 2000, 3000, 4000})
 		want.NoError(t, lease.Context().Err())
 	})
 }

@@ -4,7 +4,6 @@ import (
 	"container/list"
 	"maps"
 	"slices"
-	"time"
 
 	"github.com/redlatch/redlatch/internal/tuning"
 )
@@ -12,7 +11,7 @@ import (
 // A rotation lists the held locks, and decides whose turn it is to be checked. It is not safe for concurrent use.
 //
 // One shard of a cluster can lose its locks without the others doing so. So each shard has its own list, and gets a
-// check in every interval. A lock joins such a list only once it has been held for an interval, which most never are.
+// check in every interval. A lock joins such a list only when an interval ends, and most are released before that.
 type rotation struct {
 	positions map[*heldLock]position
 	recent    list.List             // the locks that have no shard yet; the oldest is first
@@ -22,8 +21,7 @@ type rotation struct {
 // A position is where a rotation has a lock.
 type position struct {
 	element *list.Element
-	shard   string    // empty for a recent lock
-	addedAt time.Time // only for a recent lock
+	shard   string // empty for a recent lock
 }
 
 func newRotation() *rotation {
@@ -33,7 +31,7 @@ func newRotation() *rotation {
 func (r *rotation) isEmpty() bool { return len(r.positions) == 0 }
 
 func (r *rotation) add(h *heldLock) {
-	r.positions[h] = position{element: r.recent.PushBack(h), addedAt: time.Now()}
+	r.positions[h] = position{element: r.recent.PushBack(h)}
 }
 
 // remove reports whether h was in the rotation.
@@ -68,14 +66,10 @@ func (r *rotation) moveToBack(h *heldLock, shard string) {
 	r.positions[h] = position{element: r.shards[shard].PushBack(h), shard: shard}
 }
 
-// needingShard returns the recent locks that have been held for an interval.
+// needingShard returns the recent locks.
 func (r *rotation) needingShard() (locks []*heldLock) {
 	for element := r.recent.Front(); element != nil; element = element.Next() {
-		h := element.Value.(*heldLock)
-		if time.Since(r.positions[h].addedAt) < tuning.CheckInterval {
-			break
-		}
-		locks = append(locks, h)
+		locks = append(locks, element.Value.(*heldLock))
 	}
 	return locks
 }

@@ -133,6 +133,6 @@ func TestChecksDoNotPileUpOnAStalledServer(t *testing.T) {
 		if _, isBatched := adapt(p.conns)[0].(core.Pipeliner); isBatched {
 			most = 1
 		}
-		wantBetween(w, "connections in use", inUse.Load(), 1, most)
+		wantBetween(w, "connections in use", inUse.Load(), 1, most+tuning.MaxCheckResendsInFlight)
 	})
 }

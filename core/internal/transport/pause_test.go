@@ -135,7 +135,7 @@ func TestUnansweredCheckIsForgottenEvenAfterAPause(t *testing.T) {
 		pauseAfter(ms, server)
 
 		want.ErrorIs(t, node.SendAndWait(transport.CheckLane, newCall(t, "key")).Err, core.ErrNoReply)
-		want.Equal(t, "sends", server.Count("work"), 1)
+		want.Equal(t, "sends", server.Count("work"), 1+tuning.MaxCheckResendsInFlight)
 		want.Equal(t, "time for which the node has owed a response", node.UnresponsiveFor(), 0)
 	})
 }
