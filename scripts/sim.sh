@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Runs the random simulation (tests/sim) for a number of virtual hours, and prints what it did and found.
+# Runs each random simulation (tests/sim) for a number of virtual hours, and prints what it did and found.
 #
 #   scripts/sim.sh [HOURS [SEED]]
 #
@@ -15,7 +15,7 @@ trap 'rm -rf "$tmp"' EXIT
 GOWORK=off go test -c -o "$tmp/sim" .
 
 simulate() {
-	"$tmp/sim" -test.run '^TestSimulation$' -hours $(((hours + 1) / 2)) -seed "$1"
+	"$tmp/sim" -test.run '^(TestSimulation|TestGracePeriodKeepsItsPromise)$' -hours $(((hours + 1) / 2)) -seed "$1"
 }
 
 simulate $((seed + 1000000)) >"$tmp/second" 2>&1 &

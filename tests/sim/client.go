@@ -34,7 +34,8 @@ func newClient(cluster *Cluster, index int) *Client {
 		ReadTimeout: between(rng, time.Second, 5*time.Second), HonorsContext: rng.IntN(2) == 0,
 	}
 	for _, node := range cluster.Nodes {
-		l := &Link{client: c, node: node, cluster: cluster, source: cluster.newSource()}
+		l := &Link{client: c, cluster: cluster, source: cluster.newSource()}
+		l.Move(node)
 		l.SetLatency(minLatency, cluster.config.MaxLatency)
 		c.links = append(c.links, l)
 	}

@@ -34,16 +34,7 @@ func (n *Node) Crash(keep Keep) {
 	}
 	n.subscriptions = nil
 
-	data, fault := n.snapshotLocked(), NodeCrashed
-	n.dropReplicatedLocked()
-	switch {
-	case keep == KeepNone:
-		data, fault = snapshot{}, NodeLostAll
-	case keep == KeepSaved:
-		data, fault = n.saved, NodeLostRecent
-	case keep == KeepReplicated && len(n.unreplicated) > 0:
-		data, fault = n.unreplicated[0], NodeLostRecent
-	}
+	data, fault := n.survivingDataLocked(keep)
 	n.cluster.record(fault, n)
 
 	n.unreplicated = nil
@@ -53,11 +44,24 @@ func (n *Node) Crash(keep Keep) {
 	n.server.KeysLoaded = len(n.server.Keys())
 }
 
+// survivingDataLocked returns the data that keep says, and the fault that a crash with that data amounts to.
+func (n *Node) survivingDataLocked(keep Keep) (snapshot, Fault) {
+	n.dropReplicatedLocked()
+	switch {
+	case keep == KeepNone:
+		return snapshot{}, NodeLostAll
+	case keep == KeepSaved:
+		return n.saved, NodeLostRecent
+	case keep == KeepReplicated && len(n.unreplicated) > 0:
+		return n.unreplicated[0], NodeLostRecent
+	default:
+		return n.snapshotLocked(), NodeCrashed
+	}
+}
+
 // FailOver replaces the node at once with its replica, which has been up for long, and has the data that keep says.
 func (n *Node) FailOver(keep Keep) {
-	n.mu.Lock()
-	predecessorID := n.server.Identity.ReplicationID
-	n.mu.Unlock()
+	predecessorID := n.Identity().ReplicationID
 	n.Crash(keep)
 
 	n.mu.Lock()
@@ -65,6 +69,30 @@ func (n *Node) FailOver(keep Keep) {
 	n.down = false
 	n.server.Started = n.Clock.Now().Add(-24 * time.Hour)
 	n.server.Identity.PredecessorID = predecessorID
+}
+
+// TakeOverFrom promotes n, which must be empty, as a replica of primary that has the data that keep says. It does not
+// affect primary.
+func (n *Node) TakeOverFrom(primary *Node, keep Keep) {
+	primary.mu.Lock()
+	data, _ := primary.survivingDataLocked(keep)
+	predecessorID := primary.server.Identity.ReplicationID
+	primary.mu.Unlock()
+
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.server.Sync()
+	data.restore(n.server, n.Clock.Now())
+	n.server.Identity.PredecessorID = predecessorID
+}
+
+// GetFirstReplica changes the node's replication ID, as Redis does, unless the node has been a replica itself.
+func (n *Node) GetFirstReplica() {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if identity := &n.server.Identity; identity.PredecessorID == "" {
+		identity.ReplicationID = "b" + identity.ReplicationID
+	}
 }
 
 // Save takes the snapshot that Crash(KeepSaved) goes back to.

@@ -2,8 +2,8 @@
 // can run in virtual time.
 //
 // A [Cluster] lives in a testing/synctest bubble. Each [Node] is an in-memory server with its own clock. Each [Client]
-// has a [Link] to every node, which takes the place of an adapter. Nothing opens a socket or waits for real time.
-// [Fault] lists what can go wrong.
+// has a [Link] to every node, which takes the place of an adapter and its pool. Nothing opens a socket or waits for
+// real time. [Fault] lists what can go wrong.
 //
 // A bubble cannot stop single goroutines. A client that is paused or killed therefore only stops sending and
 // receiving, and its timers still fire. Package chaos stops and kills real processes.
@@ -20,6 +20,8 @@
 //  3. The clients stop. No lock, subscription or goroutine may be left, and all other keys must expire.
 //
 // The tests in assumptions_test.go break each assumption on purpose, to show that the checks notice.
+//
+// TestGracePeriodKeepsItsPromise is a second random simulation, in which servers do lose locks (graceperiod_test.go).
 //
 // To run more seeds than the default, use scripts/sim.sh. To repeat one run, and log its scripts and faults:
 //

@@ -8,6 +8,7 @@ import (
 	"net"
 	"os"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -25,10 +26,14 @@ var (
 // A Link stands for a Redis client and the network between it and one node. It implements [core.Scripter],
 // [core.Pipeliner], [core.Subscriber] and [core.ReplicaWaiter], and is safe for concurrent use.
 type Link struct {
+	// OnReply, if not nil, is called with the server that has answered. Set it only before the first call.
+	OnReply func(server *Node, calls []core.Call, replies []any)
+
 	cluster *Cluster
 	client  *Client
-	node    *Node
+	node    atomic.Pointer[Node] // where new connections lead
 	source  *source
+	pool    pool
 
 	mu                     sync.Mutex
 	minLatency, maxLatency time.Duration
@@ -36,7 +41,7 @@ type Link struct {
 	closedConnections      int
 }
 
-func (l *Link) String() string { return fmt.Sprintf("%v to %v", l.client, l.node) }
+func (l *Link) String() string { return fmt.Sprintf("%v to %v", l.client, l.node.Load()) }
 
 // SetLatency sets the bounds of the link's one-way delay.
 func (l *Link) SetLatency(low, high time.Duration) {
@@ -167,10 +172,11 @@ func (l *Link) roundTrip(ctx context.Context, req request) (resp response) {
 		return response{err: err}
 	}
 
+	conn, connected := l.getConnection()
 	responses := make(chan response, 1)
 	if !l.client.Killed() {
 		go func() {
-			if resp, arrived := l.transmit(req, networkRNG); arrived && !l.client.Killed() {
+			if resp, arrived := l.transmit(conn, connected, req, networkRNG); arrived && !l.client.Killed() {
 				responses <- resp
 			}
 		}()
@@ -188,6 +194,11 @@ func (l *Link) roundTrip(ctx context.Context, req request) (resp response) {
 
 	if resp.err != nil {
 		time.Sleep(between(rng, 0, stagger))
+	} else {
+		l.pool.put(conn)
+		if l.OnReply != nil {
+			l.OnReply(conn.node, req.calls, resp.replies)
+		}
 	}
 	if err := l.client.running.pass(ctx, rng); err != nil {
 		return response{err: err}
@@ -200,11 +211,10 @@ const maxRetryDelay = 600 * time.Millisecond
 
 // transmit does what the network does: it carries a request to the node and the response back, unless a fault
 // intervenes. The node runs the request even if the client has stopped waiting for it.
-func (l *Link) transmit(req request, rng *rand.Rand) (resp response, arrived bool) {
+func (l *Link) transmit(conn connection, connected bool, req request, rng *rand.Rand) (resp response, arrived bool) {
 	outbound, inbound := l.latency(rng), l.latency(rng)
-	conn, connected := l.node.connect()
 	switch {
-	case l.isCut():
+	case l.isSilent(conn):
 		return response{}, false
 	case !connected:
 		time.Sleep(outbound + inbound)
@@ -243,7 +253,7 @@ func (l *Link) transmit(req request, rng *rand.Rand) (resp response, arrived boo
 	}
 
 	time.Sleep(outbound)
-	if l.isCut() {
+	if l.isSilent(conn) {
 		return response{}, false
 	}
 	resp = l.execute(conn, req, rng)
@@ -255,15 +265,15 @@ func (l *Link) transmit(req request, rng *rand.Rand) (resp response, arrived boo
 		resp = response{err: errReset}
 	case Resent:
 		time.Sleep(between(rng, 0, maxRetryDelay))
-		conn, _ = l.node.connect()
+		conn, _ = l.dial()
 		resp = l.execute(conn, req, rng)
 	}
 
 	time.Sleep(inbound)
-	if !l.node.isConnected(conn) {
+	if conn.isBroken() {
 		resp = response{err: errReset}
 	}
-	return resp, !l.isCut()
+	return resp, !l.isSilent(conn)
 }
 
 // execute runs a request that has reached the node.
@@ -272,9 +282,9 @@ func (l *Link) execute(conn connection, req request, rng *rand.Rand) (resp respo
 		if i > 0 && rng.IntN(10) == 0 {
 			time.Sleep(between(rng, 0, stagger)) // a pipeline is not atomic, so let other clients in
 		}
-		_ = l.node.running.pass(context.Background(), rng)
+		_ = conn.node.running.pass(context.Background(), rng)
 
-		reply, err := l.node.runScript(conn, call)
+		reply, err := conn.node.runScript(conn, call)
 		if err != nil {
 			return response{err: err}
 		}
@@ -285,7 +295,7 @@ func (l *Link) execute(conn connection, req request, rng *rand.Rand) (resp respo
 	}
 
 	if req.replicaTimeout > 0 {
-		resp.acknowledged = l.node.waitForReplica(req.replicaTimeout)
+		resp.acknowledged = conn.node.waitForReplica(req.replicaTimeout)
 	}
 	return resp
 }

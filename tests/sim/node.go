@@ -31,7 +31,7 @@ type Node struct {
 	sources       map[string]string // by digest; the script cache if Config.Lua runs the scripts
 	down          bool
 	isInCluster   bool
-	incarnation   connection // changes with each crash, which breaks all connections
+	incarnation   int // changes with each crash, which breaks all connections
 	loadingUntil  time.Time
 	rejecting     map[Fault]bool // the value is true once a call has been rejected
 	script        scriptState    // of the script that is running
@@ -43,9 +43,6 @@ type Node struct {
 	replicationLag time.Duration
 	unreplicated   []snapshot // the data before each script whose writes have not reached the replica
 }
-
-// A connection identifies the incarnation of the node that accepted it.
-type connection int
 
 func newNode(cluster *Cluster, index int) *Node {
 	n := &Node{Index: index, Clock: cluster.newClock(), cluster: cluster, rejecting: map[Fault]bool{}}
@@ -73,12 +70,14 @@ func (n *Node) String() string { return fmt.Sprintf("node-%d", n.Index) }
 func (n *Node) connect() (conn connection, ok bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	return n.incarnation, !n.down
+	return connection{node: n, incarnation: n.incarnation}, !n.down
 }
 
-func (n *Node) isConnected(conn connection) bool {
-	current, up := n.connect()
-	return up && conn == current
+// Identity returns what INFO says about the node's identity.
+func (n *Node) Identity() simserver.Identity {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return n.server.Identity
 }
 
 // runScript returns the reply to a call, which may be a ReplyError. It returns an error if the connection has
@@ -86,7 +85,7 @@ func (n *Node) isConnected(conn connection) bool {
 func (n *Node) runScript(conn connection, call core.Call) (reply any, err error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if n.down || conn != n.incarnation {
+	if n.down || conn.incarnation != n.incarnation {
 		return nil, errReset
 	}
 

@@ -15,10 +15,10 @@ import (
 )
 
 var (
-	firstSeed = flag.Uint64("seed", 1, "the first seed of TestSimulation")
-	runs      = flag.Uint64("runs", 0, "how many seeds TestSimulation runs (default 16, or 2 with -short)")
+	firstSeed = flag.Uint64("seed", 1, "the first seed of a random simulation")
+	runs      = flag.Uint64("runs", 0, "how many seeds it runs; by default, -short runs an eighth as many")
 	hours     = flag.Float64("hours", 0, "run seeds until this much virtual time has passed, instead of -runs")
-	logFile   = flag.String("log", "", "write each script and fault of TestSimulation to this file")
+	logFile   = flag.String("log", "", "write each script and fault to this file")
 )
 
 // allFaults lists the faults that a long simulation has to cause at least once.
@@ -52,7 +52,7 @@ func TestSimulation(t *testing.T) {
 	start, total, failedRuns := time.Now(), newResult(), 0
 
 	seed := *firstSeed
-	for ; !isFinished(seed-*firstSeed, total); seed++ {
+	for ; !isFinished(seed-*firstSeed, defaultRuns, total); seed++ {
 		p := newPlan(seed)
 		if log != nil {
 			p.cluster.Log = log
@@ -120,16 +120,16 @@ func TestSimulationOfHealthyNodesUnderLoad(t *testing.T) {
 	}
 }
 
-func isFinished(completed uint64, total *result) bool {
+func isFinished(completed, byDefault uint64, total *result) bool {
 	switch {
 	case *hours > 0:
 		return total.virtualTime.Hours() >= *hours
 	case *runs > 0:
 		return completed >= *runs
 	case testing.Short():
-		return completed >= 2
+		return completed >= byDefault/8
 	default:
-		return completed >= defaultRuns
+		return completed >= byDefault
 	}
 }
 

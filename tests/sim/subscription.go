@@ -50,10 +50,11 @@ func (l *Link) Subscribe(ctx context.Context, channel string, ready func(), deli
 		fail(errTimeout)
 		return context.Cause(ctx)
 	}
-	if !l.node.subscribe(s) {
+	node := l.node.Load()
+	if !node.subscribe(s) {
 		return errRefused
 	}
-	defer l.node.unsubscribe(s)
+	defer node.unsubscribe(s)
 	if travel(l.latency(rng)) {
 		ready()
 	}

@@ -1,0 +1,151 @@
+package sim_test
+
+import (
+	"context"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/redlatch/redlatch"
+	"github.com/redlatch/redlatch/core"
+	"github.com/redlatch/redlatch/internal/keys"
+	"github.com/redlatch/redlatch/internal/tuning"
+	"github.com/redlatch/redlatch/tests/sim"
+)
+
+// maxPoolSize is how many dead connections the promise allows for.
+const maxPoolSize = 10
+
+// A graceProcess is the holder or the rival of a graceRun. It has default options.
+type graceProcess struct {
+	*redlatch.Provider
+	name string
+	run  *graceRun
+	link *sim.Link // to the primary
+
+	// These describe the replies from which the process could tell which server has sent them. run.mu guards them.
+	server        *sim.Node
+	runID         string
+	usedAt        time.Time
+	wasIdle       bool      // it has once gone without a reply for longer than the promise allows
+	periodMayLast time.Time // until when, by the documentation
+}
+
+// newProcess returns a process with a random kind of Redis client, whose pool is full.
+func (r *graceRun) newProcess(name string, poolSizes ...int) *graceProcess {
+	client := r.network.AddClient()
+	client.ReadTimeout = pick(r.random, second, 3*second, 5*second)
+	p := &graceProcess{name: name, run: r, link: client.Link(firstPrimary)}
+	p.link.OnReply = p.recordReply
+
+	poolSize := pick(r.random, poolSizes...)
+	isFIFO, hasTwoMethods := r.random.chance(0.5), r.random.chance(0.4)
+	r.note("%s: pool of %d, FIFO %t, two methods %t, honors contexts %t, read timeout %v",
+		name, poolSize, isFIFO, hasTwoMethods, client.HonorsContext, client.ReadTimeout)
+	p.link.SetPool(poolSize, isFIFO)
+	var burst sync.WaitGroup
+	for range poolSize {
+		burst.Go(func() { _, _ = p.link.Eval(context.Background(), "return 0", []string{"burst"}, nil) })
+	}
+	burst.Wait()
+
+	var adapter core.Scripter = p.link
+	if r.isCluster {
+		adapter = clusterClient{p.link, client.Link(otherShard)}
+	}
+	if hasTwoMethods {
+		adapter = struct{ core.Scripter }{adapter}
+	}
+
+	var err error
+	if p.Provider, err = redlatch.New(nil, adapter); err != nil {
+		panic(err)
+	}
+	return p
+}
+
+func identifiesServer(c core.Call) bool {
+	return slices.ContainsFunc(c.Args, func(arg string) bool { return strings.HasPrefix(arg, "expect=") })
+}
+
+func (p *graceProcess) recordReply(server *sim.Node, calls []core.Call, replies []any) {
+	i := slices.IndexFunc(calls, identifiesServer)
+	if i < 0 {
+		return
+	}
+	if _, isError := replies[i].(error); isError {
+		return
+	}
+
+	identity, now := server.Identity(), time.Now()
+	p.run.mu.Lock()
+	defer p.run.mu.Unlock()
+	if p.server != nil && identity.RunID != p.runID {
+		period := tuning.GracePeriod
+		if p.run.replaced[server] {
+			period = tuning.MaxDemotionTime
+		} else if identity.PredecessorID != "" {
+			period = tuning.GracePeriodAfterGap
+		}
+		if end := now.Add(period); end.After(p.periodMayLast) {
+			p.periodMayLast = end
+		}
+		p.wasIdle = p.wasIdle || now.Sub(p.usedAt) >= tuning.MaxRecoveryTime
+	}
+	p.server, p.runID, p.usedAt = server, identity.RunID, now
+}
+
+func (p *graceProcess) hasBeenIdle() bool {
+	p.run.mu.Lock()
+	defer p.run.mu.Unlock()
+	return p.wasIdle
+}
+
+// hasUsedSince reports whether the process's latest reply is from server, and has arrived after t.
+func (p *graceProcess) hasUsedSince(server *sim.Node, t time.Time) bool {
+	p.run.mu.Lock()
+	defer p.run.mu.Unlock()
+	return p.server == server && p.usedAt.After(t)
+}
+
+// checkRefusal checks that a grace period, which has just made a call fail with err, is a documented one.
+func (p *graceProcess) checkRefusal(name string, err error) {
+	p.run.mu.Lock()
+	isDocumented := shardOf(name) == firstPrimary && !time.Now().After(p.periodMayLast)
+	p.run.mu.Unlock()
+	if !isDocumented {
+		p.run.violated("needless period", "the %s has got %v", p.name, err)
+	}
+}
+
+// shardOf returns firstPrimary or otherShard. Each has half of a Cluster's slots.
+func shardOf(key string) int { return int(keys.Slot(key)) / (16384 / 2) }
+
+// nameOn returns a name with the given prefix that a Cluster has on shard.
+func nameOn(shard int, prefix string) string {
+	for i := 0; ; i++ {
+		if name := prefix + "-" + strconv.Itoa(i); shardOf(name) == shard {
+			return name
+		}
+	}
+}
+
+// A clusterClient is a client of Redis Cluster, with a link for each result of shardOf.
+type clusterClient [2]*sim.Link
+
+func (c clusterClient) EvalSha(ctx context.Context, sha1 string, keys, args []string) (any, error) {
+	return c[shardOf(keys[0])].EvalSha(ctx, sha1, keys, args)
+}
+
+func (c clusterClient) Eval(ctx context.Context, source string, keys, args []string) (any, error) {
+	return c[shardOf(keys[0])].Eval(ctx, source, keys, args)
+}
+
+// Route names the server to which the link leads at present.
+func (c clusterClient) Route(key string) (string, bool) { return c[shardOf(key)].String(), true }
+
+func (c clusterClient) Pipeline(ctx context.Context, calls []core.Call) ([]any, error) {
+	return c[shardOf(calls[0].Keys[0])].Pipeline(ctx, calls)
+}
