@@ -13,7 +13,11 @@ import (
 //
 // A server that restarts, fails over or evicts a key tells no one that it has lost a lock. So the set checks a few
 // of its locks once per tuning.CheckInterval, in rotation. A server that has lost one lock has probably lost them all,
-// so the first loss makes it check the rest at once. So does the first sign of a restart; see restart.go.
+// so the first loss makes it check the rest at once.
+//
+// So does the first check that reports a grace period, which the transport gives to a server that has restarted or has
+// taken the place of another. Each lease then ends if its lock is gone, and is extended otherwise. Meanwhile the server's
+// grants do not count, so no rival gets a lost lock yet; see [node.discount].
 type heldSet struct {
 	life         *lifecycle
 	now          func() Instant
@@ -138,4 +142,18 @@ func (s *heldSet) checkAfterRestart(id string) {
 			h.checkAfterRestart()
 		}
 	}()
+}
+
+// A restartLog remembers the recent restarts that the checks have found. It is safe for concurrent use.
+type restartLog struct {
+	ids sync.Map // its keys are the IDs of transport.GracePeriodError
+}
+
+// add records a restart, and reports whether it is new.
+func (l *restartLog) add(id string) (isNew bool) {
+	if _, isKnown := l.ids.LoadOrStore(id, nil); isKnown {
+		return false
+	}
+	time.AfterFunc(tuning.MaxRecoveryTime, func() { l.ids.Delete(id) }) // its grace period is over by then
+	return true
 }

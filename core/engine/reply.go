@@ -79,6 +79,15 @@ func (n *node) decode(r transport.Result) Reply {
 	return reply
 }
 
+// discount returns the reply that an algorithm sees in place of one that a node has sent in its grace period. A grant
+// stays on the node, so an attempt after the period gets it. A refusal may be due to such a grant, so it fails too.
+func (n *node) discount(reply Reply, grace *transport.GracePeriodError) Reply {
+	if isError := reply.Status == Failed && !reply.isHolder; isError {
+		return reply
+	}
+	return Reply{Node: n.index, Status: Failed, Err: n.Wrap(grace), GraceLeft: grace.Remaining}
+}
+
 // An obstacle is the holder or waiter that a node names when it does not grant a lock.
 type obstacle struct {
 	name    string    // an ID, perhaps with a prefix such as "revoked:", or any value of another library; "" if unknown

@@ -38,7 +38,7 @@ var errorMutants = breaking("errors-say-what-happened", []mutant{
 	},
 	{
 		rule: "A refusal during a grace period is not contention, because it may be due to a grant that does not count.",
-		file: "core/engine/restart.go",
+		file: "core/engine/reply.go",
 		from: "reply.Status == Failed && !reply.isHolder",
 		to:   "!reply.isHolder",
 		test: "tests/virtual/TestGrantThatDoesNotCountYetIsNotReportedAsAHolder",
@@ -83,7 +83,7 @@ var lossMutants = breaking("a-loss-is-reported", []mutant{
 	},
 	{
 		rule: "A repeated release reports a loss if the server has started empty.",
-		file: "core/engine/restart.go",
+		file: "core/engine/release.go",
 		from: "if !isLoss {",
 		to:   "if true {",
 		test: "tests/virtual/TestRepeatedReleaseReportsALossOnlyIfTheServerStartedEmpty",
