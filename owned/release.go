@@ -42,15 +42,15 @@ func (s *Set) Release(ctx context.Context, owner string) error {
 
 // release releases one lock of a set that has setSize.
 func (l *Lock) release(ctx context.Context, owner string, setSize int) error {
-	// Each request has a grace of its own, because the read may spend it all waiting for one node that is down.
-	grace := func() time.Duration { return l.resource.Grace() * time.Duration(setSize) }
+	// Each request has an allowance of its own, because the read may spend it all waiting for one node that is down.
+	allowance := func() time.Duration { return l.resource.ReplyAllowance() * time.Duration(setSize) }
 
 	// The lock is read only once. A removal that seems to have failed may have run, and a second read would then report
 	// that the owner did not hold the lock.
 	var id string
 	return l.retry(ctx, func() error {
 		if id == "" {
-			readCtx, stop := withGrace(ctx, grace())
+			readCtx, stop := withAllowance(ctx, allowance())
 			defer stop()
 			holder, err := l.readOwnedBy(readCtx, owner)
 			if err != nil {
@@ -59,7 +59,7 @@ func (l *Lock) release(ctx context.Context, owner string, setSize int) error {
 			id = holder.id
 		}
 
-		removeCtx, stop := withGrace(ctx, grace())
+		removeCtx, stop := withAllowance(ctx, allowance())
 		defer stop()
 		return l.remove(removeCtx, id)
 	})

@@ -71,14 +71,14 @@ func (c *acquireCall) waitInOrder(ctx context.Context, reason error) error {
 		releaseMutexes(later, engine.ReleaseRequest{})
 
 		// A rival that gives way needs about as long as this call did to find out that it must.
-		start, grace := time.Now(), m.resource.Grace()
-		stopTimer := releaseAfter(earlier, grace+attemptTook)
+		start, allowance := time.Now(), m.resource.ReplyAllowance()
+		stopTimer := releaseAfter(earlier, allowance+attemptTook)
 		m.acquired, m.mutexErr = m.awaitTurn(ctx, c.owner)
 		stopTimer()
 
 		if err := m.mutexErr; err != nil {
 			releaseMutexes(earlier, engine.ReleaseRequest{})
-			if reason != nil && time.Since(start) < grace {
+			if reason != nil && time.Since(start) < allowance {
 				return withReason(ctx, err, reason)
 			}
 			return err
@@ -93,7 +93,7 @@ func (c *acquireCall) waitInOrder(ctx context.Context, reason error) error {
 		attemptTook = time.Since(start)
 		if first := missing[0]; errors.Is(first.mutexErr, core.ErrNotAcquired) {
 			reason = first.explain(&HeldError{Name: first.Name()}, first.mutexErr)
-		} else if attemptTook > grace { // otherwise ctx may have ended before healthy nodes could reply
+		} else if attemptTook > allowance { // otherwise ctx may have ended before healthy nodes could reply
 			reason = first.mutexErr
 		}
 	}

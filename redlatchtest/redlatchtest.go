@@ -13,15 +13,15 @@ import (
 )
 
 const (
-	// releaseGrace is how long holders have to release their leases when the test ends. A goroutine that
+	// releaseAllowance is how long holders have to release their leases when the test ends. A goroutine that
 	// stops with the test's context does that concurrently with the cleanup.
-	releaseGrace = time.Second
+	releaseAllowance = time.Second
 
 	// pollInterval is long enough for the observer to receive an event.
 	pollInterval = 2 * time.Millisecond
 
-	// retryGrace is longer than any pause after which redlatch retries a failed call.
-	retryGrace = 2 * time.Second
+	// retryAllowance is longer than any pause after which redlatch retries a failed call.
+	retryAllowance = 2 * time.Second
 )
 
 // New returns a provider of locks on the given nodes, or on one new node if there are none. opts may be nil.
@@ -76,15 +76,15 @@ func awaitRetries() {
 	start := time.Now()
 	time.Sleep(pollInterval)
 	if isVirtualTime := time.Since(start) == pollInterval; isVirtualTime { // a real sleep always overruns
-		time.Sleep(retryGrace)
+		time.Sleep(retryAllowance)
 	}
 }
 
 // A leaseTracker records the leases that their holders have yet to release.
 type leaseTracker struct {
-	mu        sync.Mutex
-	leases    map[leaseKey]observe.Event // the Acquired event of each
-	graceOver bool                       // from now on, a lease that Close ends has been forgotten by the test
+	mu            sync.Mutex
+	leases        map[leaseKey]observe.Event // the Acquired event of each
+	allowanceOver bool                       // from now on, a lease that Close ends has been forgotten by the test
 }
 
 // A leaseKey identifies a lease. Those of goroutines that pass a lock on share an ID.
@@ -97,7 +97,7 @@ func (t *leaseTracker) observe(e observe.Event) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 
-	endedByCleanup := t.graceOver && e.Reason == observe.Closed
+	endedByCleanup := t.allowanceOver && e.Reason == observe.Closed
 	switch {
 	case e.Kind == observe.Acquired && !e.Fixed:
 		t.leases[leaseKey{e.ID, e.Token}] = e
@@ -106,9 +106,9 @@ func (t *leaseTracker) observe(e observe.Event) {
 	}
 }
 
-// awaitReleases returns when no lease is held, or after releaseGrace.
+// awaitReleases returns when no lease is held, or after releaseAllowance.
 func (t *leaseTracker) awaitReleases() {
-	deadline := time.Now().Add(releaseGrace)
+	deadline := time.Now().Add(releaseAllowance)
 	time.Sleep(pollInterval)
 	for len(t.held()) > 0 && time.Now().Before(deadline) {
 		time.Sleep(pollInterval)
@@ -116,7 +116,7 @@ func (t *leaseTracker) awaitReleases() {
 
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.graceOver = true
+	t.allowanceOver = true
 }
 
 func (t *leaseTracker) held() []observe.Event {

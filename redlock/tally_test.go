@@ -83,7 +83,7 @@ func TestVotesOnARelease(t *testing.T) {
 	}
 }
 
-func TestNodeThatHasLongBeenSilentGetsNoGrace(t *testing.T) {
+func TestNodeThatHasLongBeenSilentIsNotWaitedFor(t *testing.T) {
 	fake.Run(t, func(t *testing.T) {
 		m, nodes := newMutex(t, "acquire", votes("yy-")...)
 		lease := fake.Lock(t, m)

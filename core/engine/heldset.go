@@ -16,8 +16,8 @@ import (
 // so the first loss makes it check the rest at once.
 //
 // So does the first check that reports a grace period, which the transport gives to a server that has restarted or has
-// taken the place of another. Each lease then ends if its lock is gone, and is extended otherwise. Meanwhile the server's
-// grants do not count, so no rival gets a lost lock yet; see [node.discount].
+// taken the place of another. Each lease then ends if its lock is gone, and is extended otherwise. Meanwhile the
+// server's grants do not count, so no rival gets a lost lock yet; see [node.discount].
 type heldSet struct {
 	life         *lifecycle
 	now          func() Instant

@@ -18,11 +18,11 @@ import (
 func (r *Resource) interrupted(ctx context.Context, start time.Time, reason error) error {
 	if reason == nil {
 		// A deadline says how long the nodes may take. A cancellation does not, and may come at once.
-		var grace time.Duration
+		var allowance time.Duration
 		if errors.Is(ctx.Err(), context.Canceled) {
-			grace = r.Grace()
+			allowance = r.ReplyAllowance()
 		}
-		reason = r.failuresSince(start, grace)
+		reason = r.failuresSince(start, allowance)
 	}
 	err := fmt.Errorf("%w after %v", failure.OfContext(ctx), time.Since(start).Round(time.Millisecond))
 	if reason != nil {
@@ -32,13 +32,13 @@ func (r *Resource) interrupted(ctx context.Context, start time.Time, reason erro
 }
 
 // failuresSince returns a NodeError for each node that is failing, or that has not worked since start and has owed
-// a reply for at least grace.
-func (r *Resource) failuresSince(start time.Time, grace time.Duration) error {
+// a reply for at least allowance.
+func (r *Resource) failuresSince(start time.Time, allowance time.Duration) error {
 	var failures []error
 	for _, n := range r.nodes {
 		if err := n.LatestFailure(); err != nil {
 			failures = append(failures, n.Wrap(err))
-		} else if !n.HasWorkedSince(start) && n.UnresponsiveFor() >= grace {
+		} else if !n.HasWorkedSince(start) && n.UnresponsiveFor() >= allowance {
 			failures = append(failures, n.Wrap(transport.TimeoutError(time.Since(start))))
 		}
 	}
@@ -46,8 +46,8 @@ func (r *Resource) failuresSince(start time.Time, grace time.Duration) error {
 }
 
 // overdueAfter returns how long healthy nodes may need to answer. An attempt may first wait for a majority, and
-// then give the other nodes a grace of their own.
-func (r *Resource) overdueAfter() time.Duration { return 2 * r.Grace() }
+// then give the other nodes an allowance of their own.
+func (r *Resource) overdueAfter() time.Duration { return 2 * r.ReplyAllowance() }
 
 // overdueError returns noReplyError for an unanswered request that was made at start. It returns nil if the request is
 // not overdue, or if this process may have delayed it: blaming a healthy node is worse than omitting a NodeError.

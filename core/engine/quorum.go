@@ -17,24 +17,23 @@ func (r *Resource) NumNodes() int { return len(r.nodes) }
 // Quorum returns the number of nodes that form a majority.
 func (r *Resource) Quorum() int { return len(r.nodes)/2 + 1 }
 
-// Grace returns how long a healthy process may need for an exchange with the lock's slowest node. It is unrelated to a
-// server's grace period.
-func (r *Resource) Grace() time.Duration {
+// ReplyAllowance returns how long a healthy process may need for an exchange with the lock's slowest node.
+func (r *Resource) ReplyAllowance() time.Duration {
 	var roundTrip time.Duration
 	for _, n := range r.nodes {
 		roundTrip = max(roundTrip, n.RoundTrip())
 	}
-	return tuning.SchedulingGrace + 4*roundTrip
+	return tuning.SchedulingAllowance + 4*roundTrip
 }
 
-// GraceOver returns a channel that fires when the nodes that have not replied to a request are no longer worth
+// ReplyAllowanceOver returns a channel that fires when the nodes that have not replied to a request are no longer worth
 // waiting for. A node that has already been silent for a long time is probably down, and is not waited for. If
 // no node is left to wait for, the channel fires at once.
-func (r *Resource) GraceOver(hasReplied func(node int) bool) <-chan time.Time {
-	grace, longest := r.Grace(), time.Duration(0)
+func (r *Resource) ReplyAllowanceOver(hasReplied func(node int) bool) <-chan time.Time {
+	allowance, longest := r.ReplyAllowance(), time.Duration(0)
 	for _, n := range r.nodes {
 		if !hasReplied(n.index) {
-			longest = max(longest, grace-n.UnresponsiveFor())
+			longest = max(longest, allowance-n.UnresponsiveFor())
 		}
 	}
 	return time.After(longest)

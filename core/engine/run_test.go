@@ -45,7 +45,7 @@ func TestRunWaitsOnlyBrieflyForAMinority(t *testing.T) {
 
 		want.NoError(t, err)
 		want.ErrorIs(t, results[2].Err, core.ErrNoReply)
-		want.Equal(t, "time taken", fake.Now(), tuning.SchedulingGrace)
+		want.Equal(t, "time taken", fake.Now(), tuning.SchedulingAllowance)
 	})
 }
 
@@ -57,7 +57,7 @@ func TestCloseWaitsForTheNodesThatRunLeftBehind(t *testing.T) {
 		r := resourceOf(redlock.NewMutex(eng, "m"))
 		_, err := r.Run(t.Context(), engine.RunRequest{Script: r.Spec().Kind.Script("-- custom.lua: a script for tests.")})
 		want.NoError(t, err)
-		want.Equal(t, "time when Run returned", fake.Now(), tuning.SchedulingGrace)
+		want.Equal(t, "time when Run returned", fake.Now(), tuning.SchedulingAllowance)
 
 		want.NoError(t, eng.Close())
 		want.Equal(t, "time when Close returned", fake.Now(), 150*ms)

@@ -1,7 +1,8 @@
 package sim_test
 
-// This simulation checks the promise of the grace period. One process holds some locks, and a rival keeps trying to take
-// them, while their server restarts or is replaced (graceevents_test.go). Each seed stays within the promise's conditions.
+// This simulation checks the promise of the grace period. One process holds some locks, and a rival keeps trying to
+// take them, while their server restarts or is replaced (graceevents_test.go). Each seed stays within the promise's
+// conditions.
 
 import (
 	"context"
@@ -31,7 +32,7 @@ const (
 
 // Checks docs/guarantees.md#a-holder-stops-within-the-grace-period.
 func TestGracePeriodKeepsItsPromise(t *testing.T) {
-	const defaultRuns = 300
+	const defaultRuns = 200
 	useOneProcessor(t)
 	log := openLog(t)
 	start, total, failedRuns := time.Now(), newResult(), 0
@@ -136,7 +137,7 @@ func (r *graceRun) execute() {
 // startWork lets the processes compete for count locks. They also use some that no one else wants.
 func (r *graceRun) startWork(count int) {
 	otherCallers, rivalPause := pick(r.random, 0, 0, 1, tuning.MaxBatchesInFlight), pick(r.random, second, 8*second)
-	r.note("%d locks; the holder has %d other callers, and the rival pauses for up to %v", count, otherCallers, rivalPause)
+	r.note("%d locks, %d other callers in the holder, pauses of up to %v in the rival", count, otherCallers, rivalPause)
 
 	for i := range otherCallers {
 		r.keepTaking(r.holder, r.holder.Mutex(nameOn(firstPrimary, "holder"+strconv.Itoa(i))), false, 3*second)

@@ -327,7 +327,7 @@ func TestOwnedReleaseWaitsForStalledNodesOnlyUntilItsContextEnds(t *testing.T) {
 		var err error
 		took := timed(func() { err = p.owned().Release(w.canceled(), "alice") })
 		w.wantError(err, context.Canceled, errNode, redlatch.ErrNoReply)
-		wantBetween(w, "the time with an ended context", took, tuning.SchedulingGrace, 2*tuning.SchedulingGrace)
+		wantBetween(w, "the time with an ended context", took, tuning.SchedulingAllowance, 2*tuning.SchedulingAllowance)
 
 		took = timed(func() { err = p.owned().Release(w.withTimeout(time.Second), "alice") })
 		w.wantError(err, context.DeadlineExceeded, errNode, redlatch.ErrNoReply)
@@ -340,7 +340,7 @@ func TestReleaseWithAnEndedContextDoesNotWaitForStalledNodes(t *testing.T) {
 		lease := w.lock(k.lock(w.newProcess()))
 		w.eachNode((*node).Pause)
 		took := timed(func() { w.wantError(lease.Release(w.canceled()), context.Canceled) })
-		wantBetween(w, "the time that Release took", took, tuning.SchedulingGrace, 2*tuning.SchedulingGrace)
+		wantBetween(w, "the time that Release took", took, tuning.SchedulingAllowance, 2*tuning.SchedulingAllowance)
 
 		w.eachNode((*node).Resume)
 		time.Sleep(fewRoundTrips)

@@ -183,7 +183,7 @@ func TestReleaseAfterTheDeadlineDoesNotWaitForUnreachableNodes(t *testing.T) {
 		w.awaitEnd(lease)
 
 		took := timed(func() { w.wantError(lease.Release(w.ctx), redlatch.ErrLost, errNode, redlatch.ErrNoReply) })
-		wantBetween(w, "the time to release", took, tuning.SchedulingGrace, 2*tuning.SchedulingGrace)
+		wantBetween(w, "the time to release", took, tuning.SchedulingAllowance, 2*tuning.SchedulingAllowance)
 		w.wantNoError(p.Shutdown(w.withTimeout(ms))) // the lock is no longer in use
 	})
 }

@@ -134,8 +134,8 @@ func TestCallIsDroppedAfterMaxNodeLag(t *testing.T) {
 
 func TestTimeToReplyStartsAgainAfterABacklog(t *testing.T) {
 	for queuedFor, wantTime := range map[time.Duration]time.Duration{
-		tuning.SchedulingGrace:      tuning.SchedulingGrace + time.Second,
-		tuning.SchedulingGrace + ms: time.Second,
+		tuning.SchedulingAllowance:      tuning.SchedulingAllowance + time.Second,
+		tuning.SchedulingAllowance + ms: time.Second,
 	} {
 		fake.Run(t, func(t *testing.T) {
 			server := fake.NewNode()

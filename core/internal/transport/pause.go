@@ -31,7 +31,7 @@ func (b *batch) detectPauseLocked() {
 	group := b.batcher.node.group
 	now := group.Now()
 	timerLateBy := -now.Until(b.timerDueAt)
-	if b.completed || timerLateBy < tuning.SchedulingGrace {
+	if b.completed || timerLateBy < tuning.SchedulingAllowance {
 		return
 	}
 
