@@ -95,7 +95,7 @@ type NodeError = core.NodeError
 
 // Test for these errors with [errors.Is]. Package core describes them in full.
 var (
-	ErrNotAcquired = core.ErrNotAcquired // another client holds the lock or is ahead in its queue
+	ErrNotAcquired = core.ErrNotAcquired // the lock is held, or others are ahead in its queue
 	ErrNotRun      = core.ErrNotRun      // Do did not call its function
 	ErrLost        = core.ErrLost        // the lease ended before it was released
 	ErrExpired     = core.ErrExpired     // with ErrLost: the fixed TTL ran out

@@ -210,4 +210,11 @@ var cleanupMutants = breaking("nothing-is-left-behind", []mutant{
 		to:   "})",
 		test: "tests/virtual/TestFailedAcquireIsUndoneAfterALongOutage",
 	},
+	{
+		rule: "Work that Close or Shutdown waits for can release its owned locks.",
+		file: "core/engine/close.go",
+		from: " || e.life.runsMoreThanReleases()",
+		to:   "",
+		test: "tests/virtual/TestInterruptedWorkCanReleaseItsOwnedLocks",
+	},
 })

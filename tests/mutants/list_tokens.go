@@ -123,4 +123,11 @@ var fenceMutants = breaking("a-fence-loses-no-update", []mutant{
 		to:   "slices.Chunk(all[:1], mysqlMaxBatchSize)",
 		test: "fence/TestMySQLLocksEveryRowOfALargeSetBeforeItReads",
 	},
+	{
+		rule: "A fence refuses a lease that has been released.",
+		file: "fence/holder.go",
+		from: "lock.wasReleased = wasReleased(holder)",
+		to:   "",
+		test: "fence/TestReleasedLeaseIsRefusedBeforeAnyStatement",
+	},
 })
