@@ -150,8 +150,8 @@ var cleanupMutants = breaking("nothing-is-left-behind", []mutant{
 	{
 		rule: "A release is confirmed by healthy nodes even if its context has ended.",
 		file: "core/engine/locklease.go",
-		from: "now.Monotonic.Add(h.resource.ReplyAllowance()))",
-		to:   "now.Monotonic)",
+		from: "now.Monotonic.Add(h.resource.ReplyAllowance())",
+		to:   "now.Monotonic",
 		test: "tests/virtual/TestLockIsFreeWhenDoReturnsAfterItsContextHasEnded",
 	},
 	{
