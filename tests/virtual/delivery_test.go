@@ -24,19 +24,17 @@ func TestEveryCallMayRunTwice(t *testing.T) {
 		"connection breaks": {once, breakAfterRunning},
 		"reply is lost":     {once, dropReply},
 	} {
-		t.Run(name, func(t *testing.T) {
-			runAllKinds(t, func(w *world, k kind) {
-				p, other := w.newProcess(), w.newProcess()
-				w.wantFree(k.lock(p))
-				p.inject("acquire", repeat.times, repeat.fault)
-				p.inject("extend", repeat.times, repeat.fault)
+		runNamedAllKinds(t, name, func(w *world, k kind) {
+			p, other := w.newProcess(), w.newProcess()
+			w.wantFree(k.lock(p))
+			p.inject("acquire", repeat.times, repeat.fault)
+			p.inject("extend", repeat.times, repeat.fault)
 
-				lease := w.tryLock(k.lock(p))
-				time.Sleep(2 * expiry)
-				w.wantBusy(k.rival(other))
-				w.release(lease)
-				w.wantFree(k.rival(other))
-			})
+			lease := w.tryLock(k.lock(p))
+			time.Sleep(2 * expiry)
+			w.wantBusy(k.rival(other))
+			w.release(lease)
+			w.wantFree(k.rival(other))
 		})
 	}
 }
@@ -70,17 +68,15 @@ func TestOwnRetryOfAReleaseIsNotALoss(t *testing.T) {
 		"reply is lost":     dropReply,
 		"reply is late":     delayReply(time.Second),
 	} {
-		t.Run(name, func(t *testing.T) {
-			runAllKinds(t, func(w *world, k kind) {
-				p := w.newProcess()
-				lease := w.lock(k.lock(p))
-				next := w.wait(k.rival(w.newProcess()))
+		runNamedAllKinds(t, name, func(w *world, k kind) {
+			p := w.newProcess()
+			lease := w.lock(k.lock(p))
+			next := w.wait(k.rival(w.newProcess()))
 
-				p.inject("release", once, lose)
-				w.release(lease)
-				wantEqual(w, "releases", p.calls("release"), 2*len(w.nodes))
-				w.release(next.granted(noDelay))
-			})
+			p.inject("release", once, lose)
+			w.release(lease)
+			wantEqual(w, "releases", p.calls("release"), 2*len(w.nodes))
+			w.release(next.granted(noDelay))
 		})
 	}
 }
@@ -161,23 +157,21 @@ func TestLateCallsNeverShortenTheTTL(t *testing.T) {
 // Checks docs/guarantees.md#nothing-is-left-behind.
 func TestCanceledAttemptLeavesNothingBehind(t *testing.T) {
 	for name, delay := range map[string]fault{"request": delayRequest(50 * ms), "reply": delayReply(50 * ms)} {
-		t.Run("slow "+name, func(t *testing.T) {
-			runAllKinds(t, func(w *world, k kind) {
-				p := w.newProcess()
-				w.wantFree(k.lock(p))
-				p.inject("acquire", always, delay)
+		runNamedAllKinds(t, "slow "+name, func(w *world, k kind) {
+			p := w.newProcess()
+			w.wantFree(k.lock(p))
+			p.inject("acquire", always, delay)
 
-				lock := k.lock(p)
-				for _, call := range []func(context.Context) (*redlatch.Lease, error){lock.Lock, lock.TryLock} {
-					start := time.Now()
-					_, err := call(w.withTimeout(fewRoundTrips))
-					w.wantError(err, context.DeadlineExceeded, errNode, redlatch.ErrNoReply)
-					wantEqual(w, "the time that the call took", time.Since(start), fewRoundTrips)
+			lock := k.lock(p)
+			for _, call := range []func(context.Context) (*redlatch.Lease, error){lock.Lock, lock.TryLock} {
+				start := time.Now()
+				_, err := call(w.withTimeout(fewRoundTrips))
+				w.wantError(err, context.DeadlineExceeded, errNode, redlatch.ErrNoReply)
+				wantEqual(w, "the time that the call took", time.Since(start), fewRoundTrips)
 
-					time.Sleep(100 * ms)
-					w.wantNoKeys()
-				}
-			})
+				time.Sleep(100 * ms)
+				w.wantNoKeys()
+			}
 		})
 	}
 }

@@ -259,45 +259,43 @@ func TestDoOutcomes(t *testing.T) {
 
 func testOutcomes(t *testing.T, do doFunc) {
 	for _, tt := range doOutcomes {
-		t.Run(tt.name, func(t *testing.T) {
-			runOn1And3(t, func(w *world) {
-				c := &doCall{world: w, p: w.newProcess()}
-				c.lock = c.p.mutex()
-				c.ctx, c.cancel = context.WithCancel(w.ctx)
-				defer c.cancel()
-				if tt.setUp != nil {
-					tt.setUp(c)
+		runNamedOn1And3(t, tt.name, func(w *world) {
+			c := &doCall{world: w, p: w.newProcess()}
+			c.lock = c.p.mutex()
+			c.ctx, c.cancel = context.WithCancel(w.ctx)
+			defer c.cancel()
+			if tt.setUp != nil {
+				tt.setUp(c)
+			}
+
+			var lease *redlatch.Lease
+			lock := afterLock{c.lock, func(l *redlatch.Lease) { lease = l }}
+
+			outcome := notRun
+			err := do(c.ctx, lock, func(ctx context.Context) error {
+				time.Sleep(fewRoundTrips)
+				outcome = unprotected
+				err := tt.fn(c, ctx)
+
+				// The library need not know yet, so ask the nodes.
+				isValid := time.Now().Before(lease.ValidUntil()) && !isLost(lease)
+				if isValid && w.nodes[0].exists("m") {
+					outcome = protected
 				}
-
-				var lease *redlatch.Lease
-				lock := afterLock{c.lock, func(l *redlatch.Lease) { lease = l }}
-
-				outcome := notRun
-				err := do(c.ctx, lock, func(ctx context.Context) error {
-					time.Sleep(fewRoundTrips)
-					outcome = unprotected
-					err := tt.fn(c, ctx)
-
-					// The library need not know yet, so ask the nodes.
-					isValid := time.Now().Before(lease.ValidUntil()) && !isLost(lease)
-					if isValid && w.nodes[0].exists("m") {
-						outcome = protected
-					}
-					return err
-				})
-
-				wantEqual(w, "the outcome", outcome, tt.outcome)
-				w.wantError(err, tt.want...)
-				wantEqual(w, "the error wraps ErrNotRun", errors.Is(err, redlatch.ErrNotRun), outcome == notRun)
-				if outcome != notRun {
-					wantEqual(w, "the error wraps ErrLost",
-						errors.Is(err, redlatch.ErrLost), outcome == unprotected)
-				}
-
-				w.cluster.Heal()
-				time.Sleep(3 * time.Second)
-				w.wantFree(w.newProcess().mutex())
+				return err
 			})
+
+			wantEqual(w, "the outcome", outcome, tt.outcome)
+			w.wantError(err, tt.want...)
+			wantEqual(w, "the error wraps ErrNotRun", errors.Is(err, redlatch.ErrNotRun), outcome == notRun)
+			if outcome != notRun {
+				wantEqual(w, "the error wraps ErrLost",
+					errors.Is(err, redlatch.ErrLost), outcome == unprotected)
+			}
+
+			w.cluster.Heal()
+			time.Sleep(3 * time.Second)
+			w.wantFree(w.newProcess().mutex())
 		})
 	}
 

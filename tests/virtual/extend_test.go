@@ -22,12 +22,10 @@ func runExtenders(t *testing.T, test func(w *world, extend func(time.Duration) e
 		time.Sleep(fewRoundTrips)
 		test(w, func(ttl time.Duration) error { return lease.Extend(w.ctx, ttl) }, k)
 	})
-	t.Run("owned", func(t *testing.T) {
-		runOn1And3(t, func(w *world) {
-			p := w.newProcess()
-			w.own(p, "alice", time.Minute)
-			test(w, func(ttl time.Duration) error { return errorOf(p.owned().Renew(w.ctx, "alice", ttl)) }, mutex)
-		})
+	runNamedOn1And3(t, "owned", func(w *world) {
+		p := w.newProcess()
+		w.own(p, "alice", time.Minute)
+		test(w, func(ttl time.Duration) error { return errorOf(p.owned().Renew(w.ctx, "alice", ttl)) }, mutex)
 	})
 }
 

@@ -155,22 +155,20 @@ func TestHolderKeepsTheLockAfterItsDeadlineUntilItReleases(t *testing.T) {
 		"clock step":   func(p *process) { p.machine.Step(time.Minute) },
 		"lost replies": func(p *process) { p.inject("extend", always, dropReply) },
 	} {
-		t.Run(name, func(t *testing.T) {
-			runAllKinds(t, func(w *world, k kind) {
-				p := w.newProcess()
-				lease := w.lock(k.lock(p))
-				next := w.wait(k.rival(w.newProcess()))
-				missDeadline(p)
-				w.awaitEnd(lease)
+		runNamedAllKinds(t, name, func(w *world, k kind) {
+			p := w.newProcess()
+			lease := w.lock(k.lock(p))
+			next := w.wait(k.rival(w.newProcess()))
+			missDeadline(p)
+			w.awaitEnd(lease)
 
-				time.Sleep(5 * time.Second) // the work is stopping
-				w.wantWaiting(next)
-				w.wantBusy(k.rival(p))
+			time.Sleep(5 * time.Second) // the work is stopping
+			w.wantWaiting(next)
+			w.wantBusy(k.rival(p))
 
-				wantEqual(w, "Release reports a loss", errors.Is(lease.Release(w.ctx), redlatch.ErrLost), true)
-				p.kill() // the program may exit at once
-				w.release(next.granted(fewRoundTrips))
-			})
+			wantEqual(w, "Release reports a loss", errors.Is(lease.Release(w.ctx), redlatch.ErrLost), true)
+			p.kill() // the program may exit at once
+			w.release(next.granted(fewRoundTrips))
 		})
 	}
 }

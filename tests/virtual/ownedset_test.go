@@ -70,8 +70,8 @@ type acquireSet func(*owned.Set, context.Context, string, time.Duration, []byte)
 
 // runWithBothMethods runs test with Acquire and with TryAcquire, on one node and on three.
 func runWithBothMethods(t *testing.T, test func(*world, acquireSet)) {
-	t.Run("Acquire", func(t *testing.T) { runOn1And3(t, func(w *world) { test(w, (*owned.Set).Acquire) }) })
-	t.Run("TryAcquire", func(t *testing.T) { runOn1And3(t, func(w *world) { test(w, (*owned.Set).TryAcquire) }) })
+	runNamedOn1And3(t, "Acquire", func(w *world) { test(w, (*owned.Set).Acquire) })
+	runNamedOn1And3(t, "TryAcquire", func(w *world) { test(w, (*owned.Set).TryAcquire) })
 }
 
 func TestOwnedSetIsRenewedAndReleasedByOtherProcesses(t *testing.T) {
@@ -131,27 +131,25 @@ func TestOwnedSetHasSameOwnerOnlyIfEveryMemberIsHeld(t *testing.T) {
 // Checks docs/guarantees.md#an-owned-set-is-whole-or-free.
 func TestRetryReliesOnAnOwnedSetOnlyIfNoMemberIsUndone(t *testing.T) {
 	for name, losesMember := range map[string]bool{"all are confirmed": false, "one is undone first": true} {
-		t.Run(name, func(t *testing.T) {
-			runOn1And3(t, func(w *world) {
-				p, retry := w.newProcess(), w.newProcess()
-				p.inject("commit", always, delayReply(150*ms))
-				p.inject("release", always, delayRequest(time.Second))
-				_, err := p.ownedSet("abc").TryAcquire(w.withTimeout(100*ms), "alice", time.Minute, nil)
-				w.wantMessage(err, "deadline exceeded")
-				time.Sleep(300 * ms)
+		runNamedOn1And3(t, name, func(w *world) {
+			p, retry := w.newProcess(), w.newProcess()
+			p.inject("commit", always, delayReply(150*ms))
+			p.inject("release", always, delayRequest(time.Second))
+			_, err := p.ownedSet("abc").TryAcquire(w.withTimeout(100*ms), "alice", time.Minute, nil)
+			w.wantMessage(err, "deadline exceeded")
+			time.Sleep(300 * ms)
 
-				slow, owners := w.newProcess(), "alice alice alice"
-				if losesMember {
-					slow.inject("confirm", always, delayRequest(2*time.Second))
-					owners = "alice alice -"
-				}
-				set := owned.All(retry.OwnedLock("a"), retry.OwnedLock("b"), slow.OwnedLock("c"))
-				var held *owned.HeldError
-				_, err = set.TryAcquire(w.ctx, "alice", time.Minute, nil)
-				wantEqual(w, "SameOwner", errors.As(err, &held) && held.SameOwner, !losesMember)
-				time.Sleep(expiry)
-				w.wantOwners(owners)
-			})
+			slow, owners := w.newProcess(), "alice alice alice"
+			if losesMember {
+				slow.inject("confirm", always, delayRequest(2*time.Second))
+				owners = "alice alice -"
+			}
+			set := owned.All(retry.OwnedLock("a"), retry.OwnedLock("b"), slow.OwnedLock("c"))
+			var held *owned.HeldError
+			_, err = set.TryAcquire(w.ctx, "alice", time.Minute, nil)
+			wantEqual(w, "SameOwner", errors.As(err, &held) && held.SameOwner, !losesMember)
+			time.Sleep(expiry)
+			w.wantOwners(owners)
 		})
 	}
 }
@@ -404,29 +402,27 @@ func TestOwnedSetWaitsIfAMemberHasTheWrongTypeOnAMinority(t *testing.T) {
 func TestOwnersOfOverlappingSetsAllFinish(t *testing.T) {
 	const callers, rounds = 8, 2
 	for _, sets := range [][]string{{"abcdef", "fedcba"}, {"ab", "bc", "ca"}, {"da", "b", "cb", "dcba"}} {
-		t.Run(strings.Join(sets, " "), func(t *testing.T) {
-			runOn1And3(t, func(w *world) {
-				var inUse ['g']atomic.Bool
-				processes := w.newProcesses(callers)
-				concurrently(callers, func(i int) {
-					names, owner := sets[i%len(sets)], fmt.Sprint("owner-", i)
-					set := processes[i].ownedSet(names)
-					for range rounds {
-						w.wantNoError(errorOf(set.Acquire(w.withTimeout(10*time.Second), owner, time.Minute, nil)))
-						for _, name := range names {
-							wantEqual(w, "another owner has the lock", inUse[name].Swap(true), false)
-						}
-						time.Sleep(5 * ms)
-						for _, name := range names {
-							inUse[name].Store(false)
-						}
-						w.wantNoError(set.Release(w.ctx, owner))
+		runNamedOn1And3(t, strings.Join(sets, " "), func(w *world) {
+			var inUse ['g']atomic.Bool
+			processes := w.newProcesses(callers)
+			concurrently(callers, func(i int) {
+				names, owner := sets[i%len(sets)], fmt.Sprint("owner-", i)
+				set := processes[i].ownedSet(names)
+				for range rounds {
+					w.wantNoError(errorOf(set.Acquire(w.withTimeout(10*time.Second), owner, time.Minute, nil)))
+					for _, name := range names {
+						wantEqual(w, "another owner has the lock", inUse[name].Swap(true), false)
 					}
-				})
-
-				requests := float64(w.calls("acquire")) / float64(w.calls("commit"))
-				wantBetween(w, "requests for each lock that was acquired", requests, 1.5, 8)
+					time.Sleep(5 * ms)
+					for _, name := range names {
+						inUse[name].Store(false)
+					}
+					w.wantNoError(set.Release(w.ctx, owner))
+				}
 			})
+
+			requests := float64(w.calls("acquire")) / float64(w.calls("commit"))
+			wantBetween(w, "requests for each lock that was acquired", requests, 1.5, 8)
 		})
 	}
 }

@@ -124,27 +124,25 @@ func TestOwnersInOneProcessShareAReadOfTheHolder(t *testing.T) {
 
 func TestAcquireDoesNotWaitForItsOwnOwner(t *testing.T) {
 	for name, numProcesses := range map[string]int{"one process": 1, "several processes": 3} {
-		t.Run(name, func(t *testing.T) {
-			runOn1And3(t, func(w *world) {
-				processes := w.newProcesses(numProcesses)
-				lease := w.lock(w.newProcess().mutex())
-				first := w.waitAs(processes[0], "alice")
-				bob := w.waitAs(processes[1%numProcesses], "bob")
-				second := w.waitAs(processes[2%numProcesses], "alice")
+		runNamedOn1And3(t, name, func(w *world) {
+			processes := w.newProcesses(numProcesses)
+			lease := w.lock(w.newProcess().mutex())
+			first := w.waitAs(processes[0], "alice")
+			bob := w.waitAs(processes[1%numProcesses], "bob")
+			second := w.waitAs(processes[2%numProcesses], "alice")
 
-				w.release(lease)
-				record := first.acquired(2 * fewRoundTrips)
-				w.wantHeldBy(second.result(maxPoll+2*fewRoundTrips), record, true)
+			w.release(lease)
+			record := first.acquired(2 * fewRoundTrips)
+			w.wantHeldBy(second.result(maxPoll+2*fewRoundTrips), record, true)
 
-				// A new call finds out at once, whether or not others in its process are waiting.
-				for _, p := range processes {
-					w.wantHeldBy(w.waitAs(p, "alice").result(fewRoundTrips), record, true)
-				}
+			// A new call finds out at once, whether or not others in its process are waiting.
+			for _, p := range processes {
+				w.wantHeldBy(w.waitAs(p, "alice").result(fewRoundTrips), record, true)
+			}
 
-				w.wantWaiting(bob.waiter)
-				w.mustSucceed(processes[0].owned().Release(w.ctx, "alice"))
-				w.wantOwner(bob.acquired(2 * fewRoundTrips))
-			})
+			w.wantWaiting(bob.waiter)
+			w.mustSucceed(processes[0].owned().Release(w.ctx, "alice"))
+			w.wantOwner(bob.acquired(2 * fewRoundTrips))
 		})
 	}
 }

@@ -75,11 +75,9 @@ func runCohortEndings(t *testing.T, test func(w *world, c *cohort, end func())) 
 			})
 		},
 	} {
-		t.Run(name, func(t *testing.T) {
-			runOn1And3(t, func(w *world) {
-				c := w.newCohort()
-				test(w, c, func() { end(c) })
-			})
+		runNamedOn1And3(t, name, func(w *world) {
+			c := w.newCohort()
+			test(w, c, func() { end(c) })
 		})
 	}
 }

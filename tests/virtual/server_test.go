@@ -97,24 +97,22 @@ func TestUnusableNodeCausesNoRetryStorm(t *testing.T) {
 
 func TestLeaseIsExtendedWhileItsSlotIsMigrated(t *testing.T) {
 	for _, guard := range []time.Duration{0, expiry} {
-		t.Run(fmt.Sprint("guard ", guard), func(t *testing.T) {
-			runAllKinds(t, func(w *world, k kind) {
-				time.Sleep(2 * guard)
-				p := w.newProcessWith(redlatch.Options{RestartGuard: guard})
-				lease := w.lock(k.lock(p))
+		runNamedAllKinds(t, fmt.Sprint("guard ", guard), func(w *world, k kind) {
+			time.Sleep(2 * guard)
+			p := w.newProcessWith(redlatch.Options{RestartGuard: guard})
+			lease := w.lock(k.lock(p))
 
-				finishMigration := w.startTrouble(sim.SlotMigrating)
-				time.Sleep(3*expiry + time.Second)
-				w.wantLive(lease)
-				wantEqual(w, "extensions per node", p.calls("extend"), 9*len(w.nodes))
+			finishMigration := w.startTrouble(sim.SlotMigrating)
+			time.Sleep(3*expiry + time.Second)
+			w.wantLive(lease)
+			wantEqual(w, "extensions per node", p.calls("extend"), 9*len(w.nodes))
 
-				// A release names the queue's keys, which do not exist, so it has to wait for the migration.
-				w.wantMessage(lease.Release(w.ctx), "TRYAGAIN")
-				next := w.wait(k.lock(p))
-				time.Sleep(time.Second)
-				finishMigration()
-				w.release(next.granted(2 * tuning.MaxBackoff))
-			})
+			// A release names the queue's keys, which do not exist, so it has to wait for the migration.
+			w.wantMessage(lease.Release(w.ctx), "TRYAGAIN")
+			next := w.wait(k.lock(p))
+			time.Sleep(time.Second)
+			finishMigration()
+			w.release(next.granted(2 * tuning.MaxBackoff))
 		})
 	}
 }

@@ -100,21 +100,19 @@ func TestReleasedOwnedLockStaysFree(t *testing.T) {
 		"Release":      func(w *world, p *process) error { return p.owned().Release(w.ctx, "alice") },
 		"ForceRelease": func(w *world, p *process) error { return errorOf(p.owned().ForceRelease(w.ctx)) },
 	} {
-		t.Run(name, func(t *testing.T) {
-			runOn1And3(t, func(w *world) {
-				p, other := w.newProcess(), w.newProcess()
-				w.own(p, "alice", time.Hour)
-				makeRoom := w.startTrouble(sim.OutOfMemory)
-				w.mustSucceed(release(w, other))
-				time.Sleep(fewRoundTrips)
-				makeRoom()
-				w.wantFree(other.mutex())
+		runNamedOn1And3(t, name, func(w *world) {
+			p, other := w.newProcess(), w.newProcess()
+			w.own(p, "alice", time.Hour)
+			makeRoom := w.startTrouble(sim.OutOfMemory)
+			w.mustSucceed(release(w, other))
+			time.Sleep(fewRoundTrips)
+			makeRoom()
+			w.wantFree(other.mutex())
 
-				time.Sleep(tombstoneTTL - time.Second)
-				w.replay(p.sentCalls("acquire"))
-				w.replay(p.sentCalls("commit"))
-				w.wantFree(other.mutex())
-			})
+			time.Sleep(tombstoneTTL - time.Second)
+			w.replay(p.sentCalls("acquire"))
+			w.replay(p.sentCalls("commit"))
+			w.wantFree(other.mutex())
 		})
 	}
 }
