@@ -130,8 +130,7 @@ func TestErrorNamesOnlyTheNodesThatFailed(t *testing.T) {
 			p.conns[2].inject(anyScript, always, failWith(wrongPassword))
 
 			err := w.wait(redlatch.WaitForReady(p.mutex())).result(claimWindow)
-			w.wantError(err, errNode)
-			w.wantMessage(err, `mutex "m"`, "node 1 (redis-1): WRONGPASS", "node 2 (redis-2): WRONGPASS")
+			w.wantNodeError(err, `mutex "m"`, "node 1 (redis-1): WRONGPASS", "node 2 (redis-2): WRONGPASS")
 			wantEqual(w, "node 0 is blamed", strings.Contains(err.Error(), "node 0"), false)
 		})
 	}
@@ -191,8 +190,7 @@ func TestKeyOfTheWrongTypeIsReportedAtOnce(t *testing.T) {
 	runAllKinds(t, func(w *world, k kind) {
 		w.doAll("SET", k.stateKey(), "another program's data", "PX", "60000")
 		err := w.wait(redlatch.WaitForReady(k.lock(w.newProcess()))).result(noDelay)
-		w.wantError(err, errNode)
-		w.wantMessage(err, "WRONGTYPE", k.holdersKey, k.stateKey())
+		w.wantNodeError(err, "WRONGTYPE", k.holdersKey, k.stateKey())
 	})
 }
 

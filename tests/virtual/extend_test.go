@@ -114,9 +114,7 @@ func TestEmptyReplicaCannotSayThatTheLockIsGone(t *testing.T) {
 	runExtenders(t, func(w *world, extend func(time.Duration) error, k kind) {
 		w.doAll("DEL", k.holdersKey)
 		w.startTrouble(sim.NodeDemoted)
-		err := extend(time.Minute)
-		w.wantError(err, errNode)
-		w.wantMessage(err, "READONLY")
+		w.wantNodeError(extend(time.Minute), "READONLY")
 	})
 }
 

@@ -94,8 +94,7 @@ func testStoredRevocation(w *world, k kind) {
 
 func testStoredReservation(w *world, k kind) {
 	lease, waiter := w.lock(k.rival(w.newLabeledProcess("holder"))), w.newLabeledProcess("waiter")
-	w.wait(k.lock(waiter))
-	waiter.kill()
+	w.waitAndDie(waiter, k.lock)
 	w.release(lease)
 	w.loadFormat1()
 	w.wantKeptFor(claimWindow, k, "waiter is notified")

@@ -50,8 +50,7 @@ func TestKeyLayoutIsUnchanged(t *testing.T) {
 	})
 	record("reserved for a waiter", 1, func(w *world, p *process) {
 		lease, waiter := w.lock(p.mutex()), w.newLabeledProcess("waiter")
-		w.wait(waiter.mutex())
-		waiter.kill()
+		w.waitAndDie(waiter, mutex.lock)
 		w.release(lease)
 	})
 	record("restart guard", 1, func(w *world, _ *process) {

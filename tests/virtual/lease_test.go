@@ -298,8 +298,7 @@ func TestWaiterGetsACrashedHoldersLockWhenItExpires(t *testing.T) {
 		crashed.kill()
 
 		for _, n := range w.nodes { // restarts that keep the data change nothing
-			n.Crash(sim.KeepAll)
-			n.Restart(0)
+			n.restart(sim.KeepAll, 0)
 		}
 		time.Sleep(time.Until(start.Add(cadence + expiry - ms)))
 		w.wantWaiting(queue...)

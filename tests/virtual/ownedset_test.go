@@ -356,9 +356,7 @@ func TestOwnedSetDoesNotWaitIfAMemberHasTheWrongType(t *testing.T) {
 		w.doAll("HSET", "b", "field", "another program's data")
 		w.doAll("PEXPIRE", "b", "60000")
 
-		err := w.waitForSet(w.newProcess(), "ab", "alice").result(fewRoundTrips)
-		w.wantError(err, errNode)
-		w.wantMessage(err, "WRONGTYPE")
+		w.wantNodeError(w.waitForSet(w.newProcess(), "ab", "alice").result(fewRoundTrips), "WRONGTYPE")
 	})
 }
 

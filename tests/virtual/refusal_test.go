@@ -79,9 +79,7 @@ func TestRefusalTellsPlaceholdersFromHolders(t *testing.T) {
 		w.mustSucceed(admin.Revoke(w.ctx, k.lock(other), w.nodes[0].holders(k)[0]))
 		w.wantRefusal(k.rival(other), `revoked from "web", but still locked for another 30s`)
 
-		next := w.newLabeledProcess("next")
-		w.wait(k.rival(next))
-		next.kill()
+		w.waitAndDie(w.newLabeledProcess("next"), k.rival)
 		_ = lease.Release(w.ctx) // it may report the revocation
 		w.wantRefusal(k.rival(other), `reserved for "next", whose turn has come`)
 	})

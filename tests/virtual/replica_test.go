@@ -18,8 +18,7 @@ func TestReplicaDoesNotCallALockFree(t *testing.T) {
 
 		defer w.startTrouble(sim.NodeDemoted)()
 		_, err := admin.Inspect(w.ctx, l)
-		w.wantError(err, errNode)
-		w.wantMessage(err, "READONLY")
+		w.wantNodeError(err, "READONLY")
 	})
 }
 

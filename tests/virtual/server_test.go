@@ -34,9 +34,7 @@ func TestHoldersAndWaitersCarryOnWhenTheNodesAreFull(t *testing.T) {
 		w.release(lease)
 		w.wantServedInOrder(queue[1:], fewRoundTrips)
 
-		err := w.tryLockError(k.lock(newcomer))
-		w.wantError(err, errNode)
-		w.wantMessage(err, "OOM")
+		w.wantNodeError(w.tryLockError(k.lock(newcomer)), "OOM")
 		time.Sleep(retention)
 		w.wantNoKeys()
 	})
@@ -141,9 +139,7 @@ func TestRestartedNodeGrantsNothingUntilTheGuardIsOver(t *testing.T) {
 			w.eachNode((*node).restartEmpty)
 
 			time.Sleep(guard - fewRoundTrips)
-			err := w.tryLockError(k.rival(other))
-			w.wantError(err, errNode)
-			w.wantMessage(err, "GUARDED")
+			w.wantNodeError(w.tryLockError(k.rival(other)), "GUARDED")
 			time.Sleep(time.Second)
 			w.wantFree(k.rival(other))
 		}
@@ -158,9 +154,7 @@ func TestGuardOutlastsAClockThatIsSetBack(t *testing.T) {
 		w.eachNode((*node).restartEmpty)
 		w.stepClocks(-setback)
 
-		err := w.tryLockError(k.lock(p))
-		w.wantError(err, errNode)
-		w.wantMessage(err, "GUARDED")
+		w.wantNodeError(w.tryLockError(k.lock(p)), "GUARDED")
 		time.Sleep(setback + guard + time.Second)
 		w.wantFree(k.lock(p))
 	})
@@ -173,8 +167,7 @@ func TestGuardAppliesToAWaiterWhoseTurnHasCome(t *testing.T) {
 		time.Sleep(time.Minute)
 		lease := w.lock(k.lock(w.newGuardedProcess(guard)))
 		next := w.wait(k.rival(w.newGuardedProcess(guard)))
-		w.nodes[0].Crash(sim.KeepAll)
-		w.nodes[0].Restart(0)
+		w.nodes[0].restart(sim.KeepAll, 0)
 
 		w.release(lease)
 		time.Sleep(guard - 2*fewRoundTrips)
@@ -228,9 +221,7 @@ func TestGuardNeedsTheNodesUptime(t *testing.T) {
 		guarded.conns[0].inject(anyScript, always, withoutCommand("INFO"))
 		w.wantFree(guarded.mutex())
 		guarded.conns[1].inject(anyScript, always, withoutCommand("INFO"))
-		err := w.wait(redlatch.WaitForReady(guarded.mutex())).result(noDelay)
-		w.wantError(err, errNode)
-		w.wantMessage(err, "INFO")
+		w.wantNodeError(w.wait(redlatch.WaitForReady(guarded.mutex())).result(noDelay), "INFO")
 	})
 }
 
@@ -286,9 +277,7 @@ func TestGrantWithoutEnoughReplicasIsUndone(t *testing.T) {
 		for _, primary := range primaries {
 			primary.upToDate.Store(1)
 		}
-		err := w.tryLockError(k.lock(p))
-		w.wantError(err, errNode)
-		w.wantMessage(err, "MinReplicas")
+		w.wantNodeError(w.tryLockError(k.lock(p)), "MinReplicas")
 		wantEqual(w, "attempts", p.calls("acquire"), len(w.nodes))
 		w.wantNoKeys()
 

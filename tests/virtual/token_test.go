@@ -385,9 +385,7 @@ func TestStoredTokenThatIsOutOfRangeIsAnError(t *testing.T) {
 			w.doAll("HSET", k.stateKey(), "token", token)
 			w.doAll("PEXPIRE", k.stateKey(), "60000")
 
-			err := w.wait(redlatch.WaitForReady(k.lock(p))).result(noDelay)
-			w.wantError(err, errNode)
-			w.wantMessage(err, "BADTOKEN", token, k.stateKey())
+			w.wantNodeError(w.wait(redlatch.WaitForReady(k.lock(p))).result(noDelay), "BADTOKEN", token, k.stateKey())
 			wantEqual(w, "the attempt has left a holder", w.nodes[0].exists(k.holdersKey), false)
 		}
 	}, 1)
