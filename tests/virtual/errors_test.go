@@ -85,10 +85,9 @@ func TestWaitForReadyReportsTheLastFailureIfItsContextEndsDuringAnAttempt(t *tes
 		limited := w.wait(redlatch.Within(redlatch.WaitForReady(p.mutex()), time.Second))
 		recoverNode()
 		p.inject("acquire", always, delayRequest(2*time.Second))
-		_, err := admin.Inspect(w.ctx, p.mutex()) // a reply makes the client forget the node's failure
-		w.mustSucceed(err)
+		w.inspect(p.mutex()) // a reply makes the client forget the node's failure
 
-		err = limited.result(time.Second)
+		err := limited.result(time.Second)
 		w.wantError(err, errNode, context.DeadlineExceeded)
 		w.wantMessage(err, "OOM")
 	})

@@ -195,8 +195,7 @@ func TestCallerMayReuseItsMemory(t *testing.T) {
 			var errs [2]error
 			concurrently(len(errs), func(i int) { _, errs[i] = p.owned().Acquire(ctx, "bob", time.Minute, nil) })
 			for _, err := range errs {
-				held := &owned.HeldError{}
-				errors.As(err, &held)
+				held := w.heldError(err)
 				w.wantRecord(held.Holder, record)
 				clear(held.Holder.Data)
 				held.Holder.Owner = ""

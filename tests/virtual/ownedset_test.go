@@ -54,8 +54,7 @@ func (w *world) wantOwners(want string) {
 
 func (w *world) wantHeldMember(err error, name, owner string, sameOwner bool) {
 	w.Helper()
-	var held *owned.HeldError
-	if !errors.As(err, &held) || held.Name != name || held.Holder.Owner != owner || held.SameOwner != sameOwner {
+	if held := w.heldError(err); held.Name != name || held.Holder.Owner != owner || held.SameOwner != sameOwner {
 		w.Fatalf("got the error %v, want %q held by %q, with SameOwner %t", err, name, owner, sameOwner)
 	}
 }

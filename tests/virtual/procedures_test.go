@@ -70,9 +70,7 @@ func (w *world) awaitGuard(with settings) {
 // holdersOf returns what "redlatch show" would.
 func (w *world) holdersOf(locks *redlatch.Provider, name string) []admin.Holder {
 	w.Helper()
-	state, err := admin.Inspect(w.ctx, service.Locker(locks, name))
-	w.mustSucceed(err)
-	return state.Holders
+	return w.inspect(service.Locker(locks, name)).Holders
 }
 
 // owners returns the holders that "redlatch ls" would show as owners.
