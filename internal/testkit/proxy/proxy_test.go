@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/redlatch/redlatch/internal/testkit/proxy"
+	"github.com/redlatch/redlatch/internal/testkit/want"
 )
 
 // An echo is a server that records each line of text, and replies with "+" and the same text. If the text
@@ -27,9 +28,7 @@ type echo struct {
 func newEcho(t *testing.T) *echo {
 	t.Helper()
 	l, err := net.Listen("tcp4", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	want.NoError(t, err)
 	e := &echo{listener: l}
 	go func() {
 		for {
@@ -74,9 +73,7 @@ type client struct {
 func dial(t *testing.T, p *proxy.Proxy) *client {
 	t.Helper()
 	c, err := net.Dial("tcp", p.Addr())
-	if err != nil {
-		t.Fatal(err)
-	}
+	want.NoError(t, err)
 	t.Cleanup(func() { c.Close() })
 	c.SetDeadline(time.Now().Add(10 * time.Second))
 	return &client{t, c, bufio.NewReader(c)}
@@ -94,6 +91,13 @@ func (c *client) want(line string) {
 	if got, err := c.r.ReadString('\n'); err != nil || got != line+"\n" {
 		c.t.Fatalf("got %q, %v, want %q", got, err, line)
 	}
+}
+
+// wantEcho sends a line, and checks that the server's reply comes back.
+func (c *client) wantEcho(line string) {
+	c.t.Helper()
+	c.send(line + "\n")
+	c.want("+" + line)
 }
 
 func (c *client) wantEnd() {
@@ -121,18 +125,14 @@ func await(t *testing.T, p *proxy.Proxy, ok func(proxy.Stats) bool) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
 	defer cancel()
-	if err := p.Await(ctx, ok); err != nil {
-		t.Fatal(err)
-	}
+	want.NoError(t, p.Await(ctx, ok))
 }
 
 func start(t *testing.T) (*echo, *proxy.Proxy) {
 	t.Helper()
 	e := newEcho(t)
 	p, err := proxy.Start(e.listener.Addr().String())
-	if err != nil {
-		t.Fatal(err)
-	}
+	want.NoError(t, err)
 	t.Cleanup(p.Close)
 	return e, p
 }
@@ -141,13 +141,9 @@ func TestForwardsAndCountsTraffic(t *testing.T) {
 	_, p := start(t)
 	c := dial(t, p)
 	for range 3 {
-		c.send("hello\n")
-		c.want("+hello")
+		c.wantEcho("hello")
 	}
-	want := proxy.Stats{Accepted: 1, Open: 1, Requests: 3, Replies: 3, Marked: 3}
-	if got := p.Stats(); got != want {
-		t.Errorf("got %+v, want %+v", got, want)
-	}
+	want.Equal(t, "Stats", p.Stats(), proxy.Stats{Accepted: 1, Open: 1, Requests: 3, Replies: 3, Marked: 3})
 	c.c.Close()
 	await(t, p, func(s proxy.Stats) bool { return s.Open == 0 })
 }
@@ -165,35 +161,25 @@ func TestCutClosesOnlyExistingConnections(t *testing.T) {
 	_, p := start(t)
 	a, b := dial(t, p), dial(t, p)
 	for _, c := range []*client{a, b} {
-		c.send("x\n")
-		c.want("+x")
+		c.wantEcho("x")
 	}
-	if n := p.Cut(); n != 2 {
-		t.Errorf("Cut: got %d, want 2", n)
-	}
+	want.Equal(t, "Cut", p.Cut(), 2)
 	a.wantEnd()
 	b.wantEnd()
 	c := dial(t, p)
-	c.send("y\n")
-	c.want("+y")
-	if got := p.Stats().Cut; got != 2 {
-		t.Errorf("Stats.Cut: got %d, want 2", got)
-	}
+	c.wantEcho("y")
+	want.Equal(t, "Stats.Cut", p.Stats().Cut, 2)
 }
 
 func TestForgottenConnectionIsSilent(t *testing.T) {
 	e, p := start(t)
 	old := dial(t, p)
-	old.send("a\n")
-	old.want("+a")
-	if n := p.Forget(); n != 1 {
-		t.Errorf("Forget: got %d, want 1", n)
-	}
+	old.wantEcho("a")
+	want.Equal(t, "Forget", p.Forget(), 1)
 	old.send("lost\n")
 	await(t, p, func(s proxy.Stats) bool { return s.Requests == 2 })
 	c := dial(t, p)
-	c.send("b\n")
-	c.want("+b")
+	c.wantEcho("b")
 	if got := e.seen(); got != "a,b" {
 		t.Errorf("the server got %q, want nothing from the old connection", got)
 	}
@@ -208,14 +194,11 @@ func TestRedirectMovesOnlyNewConnections(t *testing.T) {
 	first, p := start(t)
 	second := newEcho(t)
 	old := dial(t, p)
-	old.send("a\n")
-	old.want("+a")
+	old.wantEcho("a")
 	p.Redirect(second.listener.Addr().String())
 	c := dial(t, p)
-	c.send("b\n")
-	c.want("+b")
-	old.send("c\n")
-	old.want("+c")
+	c.wantEcho("b")
+	old.wantEcho("c")
 	if first.seen() != "a,c" || second.seen() != "b" {
 		t.Errorf("got %q and %q, want the old connection to stay and the new one to move", first.seen(), second.seen())
 	}
@@ -227,8 +210,7 @@ func TestEndAtDiscardsTheMarkedRequest(t *testing.T) {
 	p.EndAt(true)
 	for range 2 {
 		c := dial(t, p)
-		c.send("good\n")
-		c.want("+good")
+		c.wantEcho("good")
 		c.send("bad\n")
 		c.wantEnd()
 	}
@@ -239,9 +221,7 @@ func TestEndAtDiscardsTheMarkedRequest(t *testing.T) {
 	if got := e.seen(); got != "good,good,bad" {
 		t.Errorf("the server has seen %q, want none of the requests at which a connection was cut", got)
 	}
-	if got := p.Stats().Cut; got != 2 {
-		t.Errorf("Stats.Cut: got %d, want 2", got)
-	}
+	want.Equal(t, "Stats.Cut", p.Stats().Cut, 2)
 }
 
 func TestForgetAtDropsTheMarkedRequest(t *testing.T) {
@@ -249,15 +229,13 @@ func TestForgetAtDropsTheMarkedRequest(t *testing.T) {
 	p.Mark("marked")
 	p.ForgetAt(true)
 	old := dial(t, p)
-	old.send("a\n")
-	old.want("+a")
+	old.wantEcho("a")
 	old.send("marked and lost\n")
 	await(t, p, func(s proxy.Stats) bool { return s.Marked == 1 })
 
 	p.Heal()
 	c := dial(t, p)
-	c.send("marked\n")
-	c.want("+marked")
+	c.wantEcho("marked")
 	if got, open := e.seen(), p.Stats().Open; got != "a,marked" || open != 2 {
 		t.Errorf("the server has seen %q and %d connections are open, want a request lost and both open", got, open)
 	}
@@ -267,24 +245,19 @@ func TestRewriteChangesMatchingRequests(t *testing.T) {
 	_, p := start(t)
 	p.Rewrite(regexp.MustCompile("old"), "$1")
 	c := dial(t, p)
-	c.send("a\n")
-	c.want("+a")
+	c.wantEcho("a")
 	c.send("an old line\n")
 	c.want("+an $1 line")
 
 	p.Heal()
-	c.send("old\n")
-	c.want("+old")
-	if got := p.Stats().Rewritten; got != 1 {
-		t.Errorf("%d requests were rewritten, want 1", got)
-	}
+	c.wantEcho("old")
+	want.Equal(t, "Stats.Rewritten", p.Stats().Rewritten, 1)
 }
 
 func TestDialsFailWhileDown(t *testing.T) {
 	_, p := start(t)
 	old := dial(t, p)
-	old.send("a\n")
-	old.want("+a")
+	old.wantEcho("a")
 
 	err := p.WhileDown(t.Context(), func() {
 		old.wantEnd()
@@ -296,41 +269,31 @@ func TestDialsFailWhileDown(t *testing.T) {
 	if errors.Is(err, proxy.ErrPortLost) {
 		t.Skip(err)
 	}
-	if err != nil {
-		t.Fatal(err)
-	}
+	want.NoError(t, err)
 	c := dial(t, p)
-	c.send("b\n")
-	c.want("+b")
+	c.wantEcho("b")
 }
 
 func TestWhileDownReportsALostPort(t *testing.T) {
 	_, p := start(t)
 	err := p.WhileDown(t.Context(), func() {
 		other, err := net.Listen("tcp4", p.Addr())
-		if err != nil {
-			t.Fatal(err)
-		}
+		want.NoError(t, err)
 		t.Cleanup(func() { other.Close() })
 	})
-	if !errors.Is(err, proxy.ErrPortLost) {
-		t.Errorf("got %v, want ErrPortLost", err)
-	}
+	want.ErrorIs(t, err, proxy.ErrPortLost)
 }
 
 func TestRefuseResetsOnlyNewConnections(t *testing.T) {
 	_, p := start(t)
 	old := dial(t, p)
-	old.send("x\n")
-	old.want("+x")
+	old.wantEcho("x")
 	p.Refuse()
 	wantRefused(t, p)
-	old.send("y\n")
-	old.want("+y")
+	old.wantEcho("y")
 	p.Accept()
 	c := dial(t, p)
-	c.send("z\n")
-	c.want("+z")
+	c.wantEcho("z")
 }
 
 func TestRefuseAppliesToADialInProgress(t *testing.T) {
@@ -362,8 +325,7 @@ func TestStallHoldsTrafficUntilResume(t *testing.T) {
 		t.Run(tt.name, func(t *testing.T) {
 			e, p := start(t)
 			c := dial(t, p)
-			c.send("a\n")
-			c.want("+a")
+			c.wantEcho("a")
 			p.Stall(tt.d)
 			c.send("b\n")
 			await(t, p, func(s proxy.Stats) bool {
@@ -373,9 +335,7 @@ func TestStallHoldsTrafficUntilResume(t *testing.T) {
 			if _, err := c.r.Peek(1); err == nil {
 				t.Error("a reply came through the stall")
 			}
-			if got := e.seen(); got != tt.seen {
-				t.Errorf("the server saw %q, want %q", got, tt.seen)
-			}
+			want.Equal(t, "what the server saw", e.seen(), tt.seen)
 			c.c.SetReadDeadline(time.Now().Add(10 * time.Second))
 			p.Resume()
 			c.want("+b")
@@ -392,8 +352,7 @@ func TestDelayPostponesReplies(t *testing.T) {
 	p.Delay(50 * time.Millisecond)
 	c := dial(t, p)
 	begin := time.Now()
-	c.send("a\n")
-	c.want("+a")
+	c.wantEcho("a")
 	if got := time.Since(begin); got < 50*time.Millisecond {
 		t.Errorf("the reply took %v, want at least 50ms", got)
 	}
@@ -404,18 +363,14 @@ func TestDropReplyLosesOneReply(t *testing.T) {
 	p.Mark("mark")
 	p.DropReply()
 	other, c := dial(t, p), dial(t, p)
-	other.send("ping\n")
-	other.want("+ping")
+	other.wantEcho("ping")
 	c.send("a ma") // the mark spans two reads
 	await(t, p, func(s proxy.Stats) bool { return s.Requests == 2 })
 	c.send("rk\n")
 	c.wantEnd()
-	if got, want := e.seen(), "ping,a mark"; got != want {
-		t.Errorf("the server saw %q, want %q", got, want)
-	}
+	want.Equal(t, "what the server saw", e.seen(), "ping,a mark")
 	c = dial(t, p)
-	c.send("b mark\n")
-	c.want("+b mark")
+	c.wantEcho("b mark")
 	if got := p.Stats(); got.Dropped != 1 || got.Marked != 2 || got.Cut != 1 {
 		t.Errorf("got %+v, want 1 dropped, 2 marked, 1 cut", got)
 	}
@@ -432,11 +387,8 @@ func TestDuplicateDeliversMarkedRequestsTwice(t *testing.T) {
 		c.want(line)
 	}
 	p.Duplicate(false)
-	c.send("mark\n")
-	c.want("+mark")
-	if got, want := e.seen(), "other,mark,mark,bad mark,bad mark,mark"; got != want {
-		t.Errorf("the server saw %q, want %q", got, want)
-	}
+	c.wantEcho("mark")
+	want.Equal(t, "what the server saw", e.seen(), "other,mark,mark,bad mark,bad mark,mark")
 	if got := p.Stats().Duplicated; got != 1 {
 		t.Errorf("Duplicated: got %d, want 1: an error reply is not counted", got)
 	}
@@ -447,29 +399,22 @@ func TestAwaitEndsWithItsContext(t *testing.T) {
 	ctx, cancel := context.WithCancel(context.Background())
 	cancel()
 	err := p.Await(ctx, func(proxy.Stats) bool { return false })
-	if !errors.Is(err, context.Canceled) {
-		t.Errorf("got %v, want %v", err, context.Canceled)
-	}
+	want.ErrorIs(t, err, context.Canceled)
 }
 
 func TestRecordingsIdentifyConnections(t *testing.T) {
 	e, p := start(t)
 	p.Record()
 	first := dial(t, p)
-	first.send("a\n")
-	first.want("+a")
+	first.wantEcho("a")
 	second := dial(t, p)
-	second.send("b\n")
-	second.want("+b")
+	second.wantEcho("b")
 
-	if n := p.ForgetMatching("a"); n != 1 {
-		t.Errorf("ForgetMatching: got %d, want 1", n)
-	}
+	want.Equal(t, "ForgetMatching", p.ForgetMatching("a"), 1)
 	first.send("lost\n")
 	first.c.Close()
 	await(t, p, func(proxy.Stats) bool { return p.Recordings()[0].Closed })
-	second.send("c\n")
-	second.want("+c")
+	second.wantEcho("c")
 
 	want := []proxy.Recording{{Sent: []byte("a\nlost\n"), Closed: true}, {Sent: []byte("b\nc\n")}}
 	if got := p.Recordings(); !reflect.DeepEqual(got, want) || e.seen() != "a,b,c" {
