@@ -41,8 +41,7 @@ func TestOnlyAClusterClientIsToldToStopWaiting(t *testing.T) {
 			start := time.Now()
 			client := waitingClient{mode: mode, wait: func(sendCtx context.Context) {
 				for sendCtx.Err() == nil && time.Since(start) < outage {
-					time.Sleep(time.Second)
-					synctest.Wait() // lets a context that ends at this instant do so
+					synctest.Sleep(time.Second) // lets a context that ends at this instant do so
 				}
 			}}
 

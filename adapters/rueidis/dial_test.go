@@ -3,7 +3,6 @@ package rueidis_test
 import (
 	"context"
 	"crypto/tls"
-	"errors"
 	"io"
 	"net"
 	"os/exec"
@@ -19,6 +18,7 @@ import (
 	adapter "github.com/redlatch/redlatch/adapters/rueidis"
 	"github.com/redlatch/redlatch/core"
 	"github.com/redlatch/redlatch/internal/testkit/proxy"
+	"github.com/redlatch/redlatch/internal/testkit/want"
 )
 
 // A fullServer imitates maxclients, which the tests cannot set because they share their servers.
@@ -32,9 +32,7 @@ type fullServer struct {
 
 func newFullServer(t *testing.T, room int32) *fullServer {
 	refuser, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	want.NoError(t, err)
 	t.Cleanup(func() { refuser.Close() })
 	go func() {
 		for {
@@ -182,9 +180,7 @@ func TestGracePeriodEndsWithItsCall(t *testing.T) {
 
 func TestSubscribeEndsWithItsContextIfTheCommandGetsNoReply(t *testing.T) {
 	p, err := proxy.Start(serverAddrs(t)[0])
-	if err != nil {
-		t.Fatal(err)
-	}
+	want.NoError(t, err)
 	t.Cleanup(p.Close)
 	p.Mark("unanswered")
 	p.ForgetAt(true)
@@ -199,15 +195,11 @@ func TestSubscribeEndsWithItsContextIfTheCommandGetsNoReply(t *testing.T) {
 
 	waitCtx, stop := context.WithTimeout(ctx, 30*time.Second)
 	defer stop()
-	if err := p.Await(waitCtx, func(s proxy.Stats) bool { return s.Marked > 0 }); err != nil {
-		t.Fatal(err)
-	}
+	want.NoError(t, p.Await(waitCtx, func(s proxy.Stats) bool { return s.Marked > 0 }))
 	cancel()
 	select {
 	case err := <-returned:
-		if !errors.Is(err, context.Canceled) {
-			t.Errorf("Subscribe() = %v, want context.Canceled", err)
-		}
+		want.ErrorIs(t, err, context.Canceled)
 	case <-waitCtx.Done():
 		t.Error("Subscribe has not returned")
 	}

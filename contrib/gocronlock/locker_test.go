@@ -12,14 +12,13 @@ import (
 	"github.com/redlatch/redlatch"
 	"github.com/redlatch/redlatch/admin"
 	"github.com/redlatch/redlatch/contrib/gocronlock"
+	"github.com/redlatch/redlatch/internal/testkit/want"
 	"github.com/redlatch/redlatch/redlatchtest"
 )
 
 func newLocker(t *testing.T, locks *redlatch.Provider, minHold time.Duration) *gocronlock.Locker {
 	locker, err := gocronlock.NewLocker(locks, minHold)
-	if err != nil {
-		t.Fatal(err)
-	}
+	want.NoError(t, err)
 	return locker
 }
 
@@ -65,11 +64,7 @@ func TestLockerRunsJobOnce(t *testing.T) {
 
 // The run that is due during the outage starts late. That must not make the next one miss its turn.
 func TestLockerRunsJobOnceDespiteShortOutage(t *testing.T) {
-	faults := map[string]func(*redlatchtest.Node){
-		"down": func(n *redlatchtest.Node) { n.Fail(nil) },
-		"hung": (*redlatchtest.Node).Hang,
-	}
-	for name, fault := range faults {
+	for name, fault := range nodeFaults {
 		t.Run(name, func(t *testing.T) {
 			forEachConfiguration(t, func(t *testing.T, s *service, minHold time.Duration) {
 				s.sleepUntil(2, -time.Millisecond)
@@ -109,12 +104,8 @@ func TestLockerRunsJobOnceAfterLateReplicaStops(t *testing.T) {
 
 		s.sleepUntil(-1, skew)
 		lock, err := late.Lock(t.Context(), "report")
-		if err != nil {
-			t.Fatal(err)
-		}
-		if err := lock.Unlock(t.Context()); err != nil {
-			t.Fatal(err)
-		}
+		want.NoError(t, err)
+		want.NoError(t, lock.Unlock(t.Context()))
 
 		s.schedulers[2].Shutdown()
 		s.schedulers = s.schedulers[:2]
@@ -153,13 +144,9 @@ func TestLockerRefusesAtOnceWhenRunIsTaken(t *testing.T) {
 		}
 
 		lock, err := winner.Lock(t.Context(), "report")
-		if err != nil {
-			t.Fatal(err)
-		}
+		want.NoError(t, err)
 		wantRefusal("during the job")
-		if err := lock.Unlock(t.Context()); err != nil {
-			t.Fatal(err)
-		}
+		want.NoError(t, lock.Unlock(t.Context()))
 		time.Sleep(29 * time.Minute)
 		wantRefusal("after the job")
 	})
@@ -181,20 +168,15 @@ func TestLockerOutwaitsStrayRequestWithoutDelayingNextRun(t *testing.T) {
 		node := &redlatchtest.Node{}
 		locks := redlatchtest.New(t, nil, node)
 		stray := locks.Mutex("report").With(redlatch.LockOptions{TTL: 15 * time.Second})
-		if _, err := stray.TryLock(t.Context()); err != nil {
-			t.Fatal(err)
-		}
+		_, err := stray.TryLock(t.Context())
+		want.NoError(t, err)
 		node.Fail(nil)
 		time.AfterFunc(10*time.Second, node.Recover)
 
 		due := time.Now()
 		lock, err := newLocker(t, locks, time.Minute).Lock(t.Context(), "report")
-		if err != nil {
-			t.Fatal(err)
-		}
-		if err := lock.Unlock(t.Context()); err != nil {
-			t.Fatal(err)
-		}
+		want.NoError(t, err)
+		want.NoError(t, lock.Unlock(t.Context()))
 
 		state, err := admin.Inspect(t.Context(), stray)
 		if err != nil || !state.Held {

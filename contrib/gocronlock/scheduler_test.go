@@ -10,10 +10,16 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/redlatch/redlatch"
+	"github.com/redlatch/redlatch/internal/testkit/want"
 	"github.com/redlatch/redlatch/redlatchtest"
 )
 
 const numRuns = 8
+
+var nodeFaults = map[string]func(*redlatchtest.Node){
+	"down": func(n *redlatchtest.Node) { n.Fail(nil) },
+	"hung": (*redlatchtest.Node).Hang,
+}
 
 // A service is three replicas whose schedulers have the same job.
 type service struct {
@@ -34,17 +40,13 @@ func startService(t *testing.T, interval, skew time.Duration,
 
 	for _, lag := range []time.Duration{0, skew / 2, skew} {
 		scheduler, err := gocron.NewScheduler(coordinate(redlatchtest.New(t, nil, s.node)))
-		if err != nil {
-			t.Fatal(err)
-		}
+		want.NoError(t, err)
 		start := s.firstRun.Add(lag)
 		_, err = scheduler.NewJob(gocron.DurationJob(interval), gocron.NewTask(s.recordRun, start),
 			gocron.WithName("report"),
 			gocron.WithStartAt(gocron.WithStartDateTime(start)),
 			gocron.WithEventListeners(gocron.AfterLockError(s.recordLockError)))
-		if err != nil {
-			t.Fatal(err)
-		}
+		want.NoError(t, err)
 		scheduler.Start()
 		s.schedulers = append(s.schedulers, scheduler)
 	}
