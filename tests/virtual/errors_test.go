@@ -40,21 +40,19 @@ var nodeErrors = []struct {
 // Checks docs/guarantees.md#errors-say-what-happened.
 func TestFailingNodesAreNotMistakenForContention(t *testing.T) {
 	for _, tt := range nodeErrors {
-		t.Run(tt.name, func(t *testing.T) {
-			runKinds(t, []kind{mutex, permit}, func(w *world, k kind) {
-				for _, adapt := range adapters {
-					p := w.newProcessOn(adapt, redlatch.Options{})
-					p.inject(anyScript, always, tt.fault)
-					w.wantError(w.tryLockError(k.lock(p)), errNode)
+		runNamedKinds(t, tt.name, []kind{mutex, permit}, func(w *world, k kind) {
+			for _, adapt := range adapters {
+				p := w.newProcessOn(adapt, redlatch.Options{})
+				p.inject(anyScript, always, tt.fault)
+				w.wantError(w.tryLockError(k.lock(p)), errNode)
 
-					err := w.wait(k.lock(p)).result(claimWindow)
-					w.wantError(err, errNode)
-					var nodeErr *redlatch.NodeError
-					wantEqual(w, "Temporary", errors.As(err, &nodeErr) && nodeErr.Temporary(), tt.temporary)
-					w.mustSucceed(p.Close())
-				}
-			}, 1, 3)
-		})
+				err := w.wait(k.lock(p)).result(claimWindow)
+				w.wantError(err, errNode)
+				var nodeErr *redlatch.NodeError
+				wantEqual(w, "Temporary", errors.As(err, &nodeErr) && nodeErr.Temporary(), tt.temporary)
+				w.mustSucceed(p.Close())
+			}
+		}, 1, 3)
 	}
 }
 

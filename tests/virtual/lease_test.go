@@ -349,22 +349,20 @@ func TestLeaseSurvivesAnOutageThatEndsBeforeItsDeadline(t *testing.T) {
 		"silent":  dropRequest,
 		"loading": replyWith(sim.ReplyError("LOADING Redis is loading the dataset in memory")),
 	} {
-		t.Run(name, func(t *testing.T) {
-			runKinds(t, []kind{mutex, permit}, func(w *world, k kind) {
-				p := w.newProcess()
-				lease := w.lock(k.lock(p))
+		runNamedKinds(t, name, []kind{mutex, permit}, func(w *world, k kind) {
+			p := w.newProcess()
+			lease := w.lock(k.lock(p))
 
-				// Silent connections are tied up until the client's read timeout.
-				margin := 200 * ms
-				if name == "silent" {
-					margin = readTimeout / 2
-				}
-				endOutage := p.inject("extend", always, failure)
-				time.AfterFunc(validity-margin, endOutage)
-				time.Sleep(2 * expiry)
-				w.release(lease)
-			}, 1, 3)
-		})
+			// Silent connections are tied up until the client's read timeout.
+			margin := 200 * ms
+			if name == "silent" {
+				margin = readTimeout / 2
+			}
+			endOutage := p.inject("extend", always, failure)
+			time.AfterFunc(validity-margin, endOutage)
+			time.Sleep(2 * expiry)
+			w.release(lease)
+		}, 1, 3)
 	}
 }
 

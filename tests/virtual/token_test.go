@@ -129,17 +129,15 @@ func TestNamesThatAreUsedOnceDoNotFillTheNodes(t *testing.T) {
 // Checks docs/guarantees.md#fencing-tokens-rise.
 func TestTokensRiseIfAClockIsSetBackWithinTheRetention(t *testing.T) {
 	for _, keep := range []time.Duration{retention, time.Minute} {
-		t.Run(keep.String(), func(t *testing.T) {
-			runKinds(t, fencedKinds, func(w *world, k kind) {
-				p := w.newProcessWith(redlatch.Options{TokenRetention: keep})
-				last := w.nextToken(k.lock(p), 0)
+		runNamedKinds(t, keep.String(), fencedKinds, func(w *world, k kind) {
+			p := w.newProcessWith(redlatch.Options{TokenRetention: keep})
+			last := w.nextToken(k.lock(p), 0)
 
-				time.Sleep(keep - 100*ms)
-				w.stepClocks(-keep)
-				p.machine.Step(-keep)
-				w.nextToken(k.lock(p), last)
-			}, 1, 3)
-		})
+			time.Sleep(keep - 100*ms)
+			w.stepClocks(-keep)
+			p.machine.Step(-keep)
+			w.nextToken(k.lock(p), last)
+		}, 1, 3)
 	}
 }
 
@@ -149,18 +147,16 @@ func TestTokensRiseIfAClockIsSetBackWithinTheRetention(t *testing.T) {
 func TestTokensRiseIfAClockIsSetBackAfterTheRetention(t *testing.T) {
 	const setback = retention - time.Second
 	for _, clientLag := range []time.Duration{990 * ms, 1100 * ms} {
-		t.Run(clientLag.String(), func(t *testing.T) {
-			runKinds(t, fencedKinds, func(w *world, k kind) {
-				p := w.newProcess()
-				last := w.nextToken(k.lock(p), 0)
-				time.Sleep(retention + fewRoundTrips)
-				w.wantNoKeys()
+		runNamedKinds(t, clientLag.String(), fencedKinds, func(w *world, k kind) {
+			p := w.newProcess()
+			last := w.nextToken(k.lock(p), 0)
+			time.Sleep(retention + fewRoundTrips)
+			w.wantNoKeys()
 
-				w.stepClocks(-setback)
-				p.machine.Step(-setback - clientLag)
-				w.nextToken(k.lock(p), last)
-			}, 1, 3)
-		})
+			w.stepClocks(-setback)
+			p.machine.Step(-setback - clientLag)
+			w.nextToken(k.lock(p), last)
+		}, 1, 3)
 	}
 }
 
@@ -277,19 +273,17 @@ func TestTokenOfAnInterruptedHolderIsKept(t *testing.T) {
 
 func TestTokenOutlastsAHolderThatCrashes(t *testing.T) {
 	for _, held := range []time.Duration{0, 2*expiry + time.Second} {
-		t.Run(fmt.Sprint("after ", held), func(t *testing.T) {
-			runKinds(t, fencedKinds, func(w *world, k kind) {
-				p := w.newProcess()
-				lease := w.lock(k.lock(p))
-				time.Sleep(held)
-				p.kill()
+		runNamedKinds(t, fmt.Sprint("after ", held), fencedKinds, func(w *world, k kind) {
+			p := w.newProcess()
+			lease := w.lock(k.lock(p))
+			time.Sleep(held)
+			p.kill()
 
-				time.Sleep(w.nodes[0].ttl(k.holdersKey) + retention - time.Second)
-				w.wantTokenOnMajority(k, lease.Token())
-				time.Sleep(time.Second + fewRoundTrips)
-				w.wantNoKeys()
-			}, 1, 3)
-		})
+			time.Sleep(w.nodes[0].ttl(k.holdersKey) + retention - time.Second)
+			w.wantTokenOnMajority(k, lease.Token())
+			time.Sleep(time.Second + fewRoundTrips)
+			w.wantNoKeys()
+		}, 1, 3)
 	}
 }
 
