@@ -132,7 +132,7 @@ func TestProcessIsPausedJustAsAFullServerIsDialed(t *testing.T) {
 	defer cancel()
 	server.onRefusal = func(int32) {
 		<-callCtx.Done()
-		time.Sleep(20 * time.Millisecond) // lets the grace period begin
+		time.Sleep(20 * time.Millisecond) // lets the allowance begin
 		if err := exec.Command("sh", "-c", "kill -STOP $PPID && sleep 2; kill -CONT $PPID").Run(); err != nil {
 			t.Error(err)
 		}
