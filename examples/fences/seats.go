@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -59,8 +60,11 @@ func CheckOut(
 	err = inFencedTx(ctx, db, fence.All(tokens...), sell)
 	if errors.Is(err, fence.ErrStaleToken) {
 		// If a failover has forgotten a later owner, the cart still holds the seats, and HoldSeats would only renew the
-		// stale tokens. If this release fails, the next CheckOut repeats it.
-		_ = set.Release(ctx, cartID)
+		// stale tokens. But a concurrent request may have got fresh ones. If this fails, the next CheckOut repeats it.
+		current, _ := set.Renew(ctx, cartID, holdTime)
+		if slices.EqualFunc(current, records, func(a, b owned.Record) bool { return a.Token == b.Token }) {
+			_ = set.Release(ctx, cartID)
+		}
 	}
 	return err
 }
