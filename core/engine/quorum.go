@@ -17,7 +17,7 @@ func (r *Resource) NumNodes() int { return len(r.nodes) }
 // Quorum returns the number of nodes that form a majority.
 func (r *Resource) Quorum() int { return len(r.nodes)/2 + 1 }
 
-// ReplyAllowance returns how long a healthy process may need for an exchange with the lock's slowest node.
+// ReplyAllowance returns how long an exchange with the lock's slowest node may take if both sides are healthy.
 func (r *Resource) ReplyAllowance() time.Duration {
 	var roundTrip time.Duration
 	for _, n := range r.nodes {

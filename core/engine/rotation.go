@@ -11,7 +11,7 @@ import (
 // A rotation lists the held locks, and decides whose turn it is to be checked. It is not safe for concurrent use.
 //
 // One shard of a cluster can lose its locks without the others doing so. So each shard has its own list, and gets a
-// check in every interval. A lock joins such a list only when an interval ends, and most are released before that.
+// check in every interval. A lock joins such a list only at the next round of checks, which most do not live to see.
 type rotation struct {
 	positions map[*heldLock]position
 	recent    list.List             // the locks that have no shard yet; the oldest is first
@@ -66,7 +66,7 @@ func (r *rotation) moveToBack(h *heldLock, shard string) {
 	r.positions[h] = position{element: r.shards[shard].PushBack(h), shard: shard}
 }
 
-// needingShard returns the recent locks.
+// needingShard returns the locks that have been added since the last round of checks.
 func (r *rotation) needingShard() (locks []*heldLock) {
 	for element := r.recent.Front(); element != nil; element = element.Next() {
 		locks = append(locks, element.Value.(*heldLock))

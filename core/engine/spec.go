@@ -8,7 +8,7 @@ import (
 // permits of a semaphore.
 type Spec struct {
 	// Type is "mutex", "rw", "semaphore" or "owned lock" for this module's locks. It appears in errors and events, and
-	// locks of different types are never the same lock. No code may test for a particular one.
+	// locks of different types are never the same lock. The library does not test for a particular one.
 	Type      string
 	Kind      *Kind
 	Algorithm Algorithm

@@ -37,7 +37,8 @@ const lockExamples = `  export REDLATCH_OWNER=pipeline-4711
 const renewHelp = `Set the remaining TTL of an owned lock, which may be longer or shorter than
 before.
 
-It never acquires the lock. If the nodes are down, it waits for up to 30s.
+It never acquires the lock. If the nodes are down, it retries for 30s after its
+first try has failed.
 
 Exit codes:
 
@@ -47,8 +48,9 @@ Exit codes:
 
 const unlockHelp = `Release an owned lock.
 
-If the nodes are down, it waits for up to 30s. Exit code 1 or 75 can then also
-mean that an earlier try has released the lock, and its reply was lost.
+If the nodes are down, it retries for 30s after its first try has failed. Exit
+code 1 or 75 can then also mean that an earlier try has released the lock, and
+its reply was lost.
 
 With --force, it releases the lock whoever owns it, and does not wait for the
 nodes. It still fails if a running process holds the mutex with that name; use
