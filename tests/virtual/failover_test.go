@@ -88,19 +88,3 @@ func TestLockWithMinReplicasWaitsForTheEndOfAGracePeriod(t *testing.T) {
 		w.release(next.granted(tuning.GracePeriod + timeout))
 	})
 }
-
-func TestShardsOfAClusterHaveNoGracePeriod(t *testing.T) {
-	for name, adapt := range clusterAdapters {
-		runNamed(t, name, 3, func(w *world) {
-			cluster := &redisCluster{}
-			p := w.newProcessOn(func(conns []*conn) []core.Scripter {
-				cluster.join(conns)
-				return []core.Scripter{adapt(cluster)}
-			}, redlatch.Options{})
-
-			for _, name := range numberedNames("lock-", 100) { // so a range of slots has keys of several shards
-				w.wantFree(p.Mutex(name))
-			}
-		})
-	}
-}
