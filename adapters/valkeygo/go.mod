@@ -7,6 +7,6 @@ require (
 	github.com/valkey-io/valkey-go v1.0.81
 )
 
-require golang.org/x/sys v0.50.0 // indirect
+require golang.org/x/sys v0.51.0 // indirect
 
 replace github.com/redlatch/redlatch => ../..
