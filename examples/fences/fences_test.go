@@ -35,9 +35,7 @@ func testFence(t *testing.T, write func(body string, token int64) error, read fu
 	var tokens [2]int64
 	for i := range tokens {
 		lease, err := mutex.Lock(t.Context())
-		if err != nil {
-			t.Fatal(err)
-		}
+		check(t, err)
 		tokens[i] = lease.Token()
 		for range 2 { // a holder may write more than once, even the same data
 			if err := write(fmt.Sprint("holder ", i), tokens[i]); err != nil {
@@ -60,6 +58,16 @@ func check(t *testing.T, err error) {
 	t.Helper()
 	if err != nil {
 		t.Fatal(err)
+	}
+}
+
+// awaitResultOrWaiter waits until a call has sent its result, or a transaction is waiting for another's row lock.
+func awaitResultOrWaiter(t *testing.T, result <-chan error, hasWaiter func() (bool, error)) {
+	t.Helper()
+	for isWaiting := false; !isWaiting && len(result) == 0; {
+		var err error
+		isWaiting, err = hasWaiter()
+		check(t, err)
 	}
 }
 

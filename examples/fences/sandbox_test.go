@@ -24,17 +24,13 @@ type sandbox struct {
 
 func newSandbox(t *testing.T) *sandbox {
 	dir, err := os.MkdirTemp("", "fence") // t.TempDir is private, and may be too long for a socket's path
-	if err != nil {
-		t.Fatal(err)
-	}
+	check(t, err)
 	t.Cleanup(func() { os.RemoveAll(dir) })
 
 	box := &sandbox{t: t, dir: dir}
 	if os.Getuid() == 0 { // PostgreSQL refuses to run as root
 		box.user = &syscall.Credential{Uid: nobody, Gid: nobody}
-		if err := os.Chown(dir, nobody, nobody); err != nil {
-			t.Fatal(err)
-		}
+		check(t, os.Chown(dir, nobody, nobody))
 	}
 	return box
 }

@@ -78,11 +78,7 @@ func testRowsAreLockedInOrder(t *testing.T, d *database, c client) {
 		check(t, c(t.Context(), func(paused transaction) error {
 			check(t, paused.present(tokens(1, "m")))
 			go func() { result <- c.present(t, tokens(2, set...)) }()
-			for isWaiting := false; !isWaiting && len(result) == 0; {
-				var err error
-				isWaiting, err = d.hasWaiter()
-				check(t, err)
-			}
+			awaitResultOrWaiter(t, result, d.hasWaiter)
 			return paused.present(tokens(1, "x", "y", "z")) // a deadlock, if the set has any of these
 		}))
 		return <-result

@@ -148,11 +148,7 @@ func loseLocksDuringTransfer(
 		locks := redlatchtest.New(t, nil, node)
 		go func() { result <- successor(locks) }()
 
-		for isWaiting := false; !isWaiting && len(result) == 0; {
-			var err error
-			isWaiting, err = postgresHasWaiter(t.Context(), db)
-			check(t, err)
-		}
+		awaitResultOrWaiter(t, result, func() (bool, error) { return postgresHasWaiter(t.Context(), db) })
 	})
 
 	err := fences.Transfer(t.Context(), newUnawareProvider(t, node), paused, ada, grace, 10)
@@ -164,8 +160,7 @@ func loseLocksDuringTransfer(
 
 // beforeStatement returns another pool for db's server, which calls f before the nth statement that contains text.
 func beforeStatement(t *testing.T, db *pgxpool.Pool, text string, n int, f func()) *pgxpool.Pool {
-	config := db.Config()
-	config.ConnConfig.Tracer = statementTracer(func(statement string) {
+	tracer := statementTracer(func(statement string) {
 		if !strings.Contains(statement, text) {
 			return
 		}
@@ -174,10 +169,7 @@ func beforeStatement(t *testing.T, db *pgxpool.Pool, text string, n int, f func(
 		}
 	})
 
-	traced, err := pgxpool.NewWithConfig(t.Context(), config)
-	check(t, err)
-	t.Cleanup(traced.Close)
-	return traced
+	return reconnect(t, db, func(config *pgx.ConnConfig) { config.Tracer = tracer })
 }
 
 // A statementTracer is called before each statement is sent.

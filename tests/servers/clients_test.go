@@ -7,6 +7,7 @@ import (
 
 	"github.com/redlatch/redlatch"
 	"github.com/redlatch/redlatch/core"
+	"github.com/redlatch/redlatch/internal/testkit/want"
 	"github.com/redlatch/redlatch/observe"
 	"github.com/redlatch/redlatch/tests/clients"
 )
@@ -43,9 +44,7 @@ func defaultClient(name string) client {
 	return client{name, func(t testing.TB, e endpoint) core.Scripter {
 		t.Helper()
 		node, closeClient, err := clients.Dial(name, e)
-		if err != nil {
-			t.Fatal(err)
-		}
+		want.NoError(t, err)
 		t.Cleanup(closeClient)
 		return node
 	}}

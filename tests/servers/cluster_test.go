@@ -13,6 +13,7 @@ import (
 	"github.com/redlatch/redlatch"
 	"github.com/redlatch/redlatch/conformance/redistest"
 	"github.com/redlatch/redlatch/internal/keys"
+	"github.com/redlatch/redlatch/internal/testkit/want"
 	"github.com/redlatch/redlatch/tests/clients"
 )
 
@@ -155,9 +156,7 @@ func TestClusterAcceptsAnyName(t *testing.T) {
 					locks = append(locks, kind.new(p, name))
 				}
 				all, err := redlatch.LockAll(testContext(t), locks...)
-				if err != nil {
-					t.Fatal(err)
-				}
+				want.NoError(t, err)
 				for _, lock := range locks {
 					mustBeRefused(t, lock)
 				}
@@ -215,15 +214,11 @@ func TestLeasesSurviveKilledClusterPrimary(t *testing.T) {
 	for _, h := range holders {
 		h.mustStillHold(t, rival)
 	}
-	for _, w := range waiters {
-		w.mustBeWaiting(t)
-	}
+	mustAllBeWaiting(t, waiters)
 	for _, h := range holders {
 		h.mustRelease(t)
 	}
-	for _, w := range waiters {
-		mustRelease(t, w.mustAcquire(t))
-	}
+	mustTakeTurns(t, waiters)
 }
 
 // A former primary runs the scripts of a client that may read from replicas, instead of redirecting them. Only the
@@ -353,9 +348,7 @@ func TestLeasesAreExtendedDuringSlotMigration(t *testing.T) {
 	mustExtend := func() {
 		t.Helper()
 		for _, extend := range extenders {
-			if err := extend(); err != nil {
-				t.Fatal(err)
-			}
+			want.NoError(t, extend())
 		}
 	}
 
@@ -368,9 +361,7 @@ func TestLeasesAreExtendedDuringSlotMigration(t *testing.T) {
 		waiters = append(waiters, startWaiter(t, mutex))
 	}
 	awaitExtension(t, leases...)
-	for _, w := range waiters {
-		w.mustBeWaiting(t)
-	}
+	mustAllBeWaiting(t, waiters)
 
 	if moved := m.moveKeys(t); moved < len(leases) {
 		t.Fatalf("only %d keys were in the slot", moved)
@@ -381,9 +372,7 @@ func TestLeasesAreExtendedDuringSlotMigration(t *testing.T) {
 	m.finish(t)
 	awaitExtension(t, leases...)
 	mustRelease(t, leases...)
-	for _, w := range waiters {
-		mustRelease(t, w.mustAcquire(t))
-	}
+	mustTakeTurns(t, waiters)
 }
 
 func TestLocksExcludeEachOtherDuringResharding(t *testing.T) {

@@ -23,6 +23,7 @@ import (
 	valkeyadapter "github.com/redlatch/redlatch/adapters/valkeygo"
 	"github.com/redlatch/redlatch/conformance/redistest"
 	"github.com/redlatch/redlatch/core"
+	"github.com/redlatch/redlatch/internal/testkit/want"
 )
 
 // exampleClients are set up as in the documentation, because that is what people copy. They take only the
@@ -95,9 +96,7 @@ func dialRueidisExample(t testing.TB, e endpoint) core.Scripter {
 		}
 	}
 	c, err := rueidis.NewClient(opts)
-	if err != nil {
-		t.Fatal(err)
-	}
+	want.NoError(t, err)
 	t.Cleanup(c.Close)
 	return rueidisadapter.New(c)
 }
@@ -115,9 +114,7 @@ func dialValkeyExample(t testing.TB, e endpoint) core.Scripter {
 		}
 	}
 	c, err := valkey.NewClient(opts)
-	if err != nil {
-		t.Fatal(err)
-	}
+	want.NoError(t, err)
 	t.Cleanup(c.Close)
 	return valkeyadapter.New(c)
 }
@@ -141,9 +138,7 @@ func TestRueidisServiceStartsWhileANodeIsDown(t *testing.T) {
 	var nodes []core.Scripter
 	for _, s := range servers {
 		c, err := connect(s.Addr())
-		if err != nil {
-			t.Fatal(err)
-		}
+		want.NoError(t, err)
 		t.Cleanup(c.Close)
 		nodes = append(nodes, rueidisadapter.New(c))
 	}
@@ -198,9 +193,7 @@ var (
 func firstLiteral(t *testing.T, file, typeName string) string {
 	t.Helper()
 	content, err := os.ReadFile(file)
-	if err != nil {
-		t.Fatal(err)
-	}
+	want.NoError(t, err)
 
 	_, rest, _ := strings.Cut(toDocumented.Replace(string(content)), typeName+"{")
 	depth := 1

@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"github.com/redlatch/redlatch"
+	"github.com/redlatch/redlatch/internal/testkit/want"
 )
 
 const (
@@ -33,9 +34,8 @@ func holdEveryKind(t *testing.T, p *redlatch.Provider, prefix string) *holder {
 		fixed: mustLock(t, p.Mutex(prefix+"/fixed").With(redlatch.LockOptions{TTL: holderTTL})),
 		owned: p.OwnedLock(prefix + "/owned"),
 	}
-	if _, err := h.owned.Acquire(testContext(t), holderOwner, holderTTL, nil); err != nil {
-		t.Fatal(err)
-	}
+	_, err := h.owned.Acquire(testContext(t), holderOwner, holderTTL, nil)
+	want.NoError(t, err)
 	return h
 }
 
@@ -43,12 +43,9 @@ func holdEveryKind(t *testing.T, p *redlatch.Provider, prefix string) *holder {
 func (h *holder) mustStillHold(t *testing.T, rival *redlatch.Provider) {
 	t.Helper()
 	awaitExtension(t, h.extended...)
-	if err := h.fixed.Extend(testContext(t), holderTTL); err != nil {
-		t.Fatal(err)
-	}
-	if _, err := h.owned.Renew(testContext(t), holderOwner, holderTTL); err != nil {
-		t.Fatal(err)
-	}
+	want.NoError(t, h.fixed.Extend(testContext(t), holderTTL))
+	_, err := h.owned.Renew(testContext(t), holderOwner, holderTTL)
+	want.NoError(t, err)
 
 	for _, kind := range lockKinds {
 		mustBeRefused(t, kind.new(rival, h.prefix+"/"+kind.name))
@@ -65,7 +62,5 @@ func (h *holder) mustRelease(t *testing.T) {
 	t.Helper()
 	mustRelease(t, h.extended...)
 	mustRelease(t, h.fixed)
-	if err := h.owned.Release(testContext(t), holderOwner); err != nil {
-		t.Fatal(err)
-	}
+	want.NoError(t, h.owned.Release(testContext(t), holderOwner))
 }

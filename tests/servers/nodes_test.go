@@ -1,7 +1,6 @@
 package servers_test
 
 import (
-	"errors"
 	"fmt"
 	"strings"
 	"testing"
@@ -14,6 +13,7 @@ import (
 	"github.com/redlatch/redlatch/adapters/valkeygo"
 	"github.com/redlatch/redlatch/conformance/redistest"
 	"github.com/redlatch/redlatch/internal/keys"
+	"github.com/redlatch/redlatch/internal/testkit/want"
 )
 
 func TestThreeNodesTolerateOneFailure(t *testing.T) {
@@ -59,9 +59,7 @@ func TestDatabasesOfOneServerAreNotSeparateNodes(t *testing.T) {
 			endpoints[i].Database = i + 1
 		}
 		_, err := c.connect(t, nil, endpoints...).Mutex(c.name).Lock(testContext(t))
-		if !errors.Is(err, redlatch.ErrInvalid) {
-			t.Errorf("got error %v, want ErrInvalid", err)
-		}
+		want.ErrorIs(t, err, redlatch.ErrInvalid)
 	})
 }
 

@@ -18,6 +18,7 @@ import (
 	rueidisadapter "github.com/redlatch/redlatch/adapters/rueidis"
 	"github.com/redlatch/redlatch/conformance/redistest"
 	"github.com/redlatch/redlatch/internal/testkit/proxy"
+	"github.com/redlatch/redlatch/internal/testkit/want"
 	"github.com/redlatch/redlatch/tests/service"
 )
 
@@ -128,9 +129,7 @@ func TestProcedureMoveAnAddress(t *testing.T) {
 	t.Parallel()
 	old, next := startConfiguredServer(t), startConfiguredServer(t)
 	address, err := proxy.Start(old.Addr())
-	if err != nil {
-		t.Fatal(err)
-	}
+	want.NoError(t, err)
 	t.Cleanup(address.Close)
 	s := startService(t, connectInTurn(t, exampleClients, nil, endpointAt(address.Addr())))
 	idle := connectIdleProviders(t, old.server, address.Addr())
@@ -172,9 +171,7 @@ func connectIdleProviders(t *testing.T, s *server, addr string) (providers []*re
 	}
 
 	subscriber, err := rueidis.NewClient(rueidis.ClientOption{InitAddress: []string{addr}, PipelineMultiplex: -1})
-	if err != nil {
-		t.Fatal(err)
-	}
+	want.NoError(t, err)
 	t.Cleanup(subscriber.Close)
 	go subscriber.Receive(t.Context(), subscriber.B().Subscribe().Channel("news").Build(), func(rueidis.PubSubMessage) {})
 	eventually(t, "the application has subscribed", func() bool {
@@ -183,9 +180,7 @@ func connectIdleProviders(t *testing.T, s *server, addr string) (providers []*re
 	providers = append(providers, newProvider(t, nil, rueidisadapter.New(subscriber)))
 
 	for _, p := range providers {
-		if err := p.Ping(testContext(t)); err != nil {
-			t.Fatal(err)
-		}
+		want.NoError(t, p.Ping(testContext(t)))
 	}
 	return providers
 }
@@ -239,9 +234,7 @@ func startConfiguredServer(t *testing.T, lines ...string) *configuredServer {
 func (s *configuredServer) start(t *testing.T) {
 	t.Helper()
 	s.process = exec.Command("redis-server", s.file)
-	if err := s.process.Start(); err != nil {
-		t.Fatal(err)
-	}
+	want.NoError(t, s.process.Start())
 	eventually(t, s.Addr()+" has loaded its data", func() bool { return s.info("loading") == "0" })
 }
 
@@ -260,7 +253,5 @@ func (s *configuredServer) restart(t *testing.T) {
 
 func writeLines(t *testing.T, file string, lines ...string) {
 	t.Helper()
-	if err := os.WriteFile(file, []byte(strings.Join(lines, "\n")+"\n"), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	want.NoError(t, os.WriteFile(file, []byte(strings.Join(lines, "\n")+"\n"), 0o600))
 }

@@ -19,6 +19,7 @@ import (
 
 	"github.com/redlatch/redlatch"
 	"github.com/redlatch/redlatch/adapters/goredis"
+	"github.com/redlatch/redlatch/internal/testkit/want"
 )
 
 const (
@@ -70,9 +71,7 @@ func startChild(t *testing.T, s *server, kind lockKind, name string) *child {
 	cmd.Stderr = os.Stderr
 	_, stdinErr := cmd.StdinPipe()
 	stdout, stdoutErr := cmd.StdoutPipe()
-	if err := errors.Join(stdinErr, stdoutErr, cmd.Start()); err != nil {
-		t.Fatal(err)
-	}
+	want.NoError(t, errors.Join(stdinErr, stdoutErr, cmd.Start()))
 	t.Cleanup(func() { _ = cmd.Wait() }) // the test's context has ended, which kills it
 	return &child{cmd, bufio.NewReader(stdout)}
 }
@@ -80,9 +79,7 @@ func startChild(t *testing.T, s *server, kind lockKind, name string) *child {
 // signal sends KILL, STOP or CONT. It uses the shell because package syscall lacks the last two on Windows.
 func (c *child) signal(t *testing.T, name string) {
 	t.Helper()
-	if err := exec.Command("sh", "-c", fmt.Sprint("kill -s ", name, " ", c.Process.Pid)).Run(); err != nil {
-		t.Fatal(err)
-	}
+	want.NoError(t, exec.Command("sh", "-c", fmt.Sprint("kill -s ", name, " ", c.Process.Pid)).Run())
 }
 
 // suspend stops the child. The signal takes effect only when the thread that receives it is scheduled, and
@@ -112,9 +109,7 @@ func (c *child) readLine(t *testing.T) string {
 func (c *child) awaitToken(t *testing.T) int64 {
 	t.Helper()
 	token, err := strconv.ParseInt(c.readLine(t), 10, 64)
-	if err != nil {
-		t.Fatal(err)
-	}
+	want.NoError(t, err)
 	return token
 }
 
@@ -160,9 +155,7 @@ func TestSuspendedHolderLearnsOfLossAndReleasesNothing(t *testing.T) {
 		if got := holder.readLine(t); got != "lost" {
 			t.Errorf("the resumed holder printed %q, want %q", got, "lost")
 		}
-		if err := holder.Wait(); err != nil {
-			t.Fatal(err)
-		}
+		want.NoError(t, holder.Wait())
 		mustRelease(t, lease) // fails if the old holder has removed the lock
 	})
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/redlatch/redlatch"
 	"github.com/redlatch/redlatch/conformance/redistest"
+	"github.com/redlatch/redlatch/internal/testkit/want"
 )
 
 // A sentinelGroup is a primary and its replicas, watched by three Sentinels.
@@ -119,9 +120,7 @@ func (g *sentinelGroup) awaitAutomaticFailover(t testing.TB) {
 func (g *sentinelGroup) awaitPromotion(t testing.TB) {
 	t.Helper()
 	promoted, err := g.Await(t.Context(), g.primary.Server)
-	if err != nil {
-		t.Fatal(err)
-	}
+	want.NoError(t, err)
 	i := slices.IndexFunc(g.replicas, func(s *server) bool { return s.Server == promoted })
 	g.primary, g.replicas[i] = g.replicas[i], g.primary
 }
@@ -165,15 +164,11 @@ func TestLeasesAndWaitersSurviveSentinelFailover(t *testing.T) {
 			eventually(t, "every waiter has subscribed on the new primary", func() bool {
 				return len(g.primary.control.PubSubChannels(t.Context(), "redlatch:*").Val()) == len(waiters)
 			})
-			for _, w := range waiters {
-				w.mustBeWaiting(t)
-			}
+			mustAllBeWaiting(t, waiters)
 			for _, h := range holders {
 				h.mustRelease(t)
 			}
-			for _, w := range waiters {
-				mustRelease(t, w.mustAcquire(t))
-			}
+			mustTakeTurns(t, waiters)
 		})
 	}
 }
@@ -197,9 +192,7 @@ func TestServiceStartsBeforeSentinelKnowsThePrimary(t *testing.T) {
 	}
 
 	g.sentinels[0].do(t, "SENTINEL", "MONITOR", e.PrimaryName, "127.0.0.1", g.primary.port(), 2)
-	for _, w := range waiters {
-		mustRelease(t, w.mustAcquire(t))
-	}
+	mustTakeTurns(t, waiters)
 }
 
 func TestWaitersAndReleasesOutlastSentinelsThatForgetThePrimary(t *testing.T) {
@@ -236,7 +229,5 @@ func TestWaitersAndReleasesOutlastSentinelsThatForgetThePrimary(t *testing.T) {
 	for _, s := range g.sentinels {
 		s.do(t, "SENTINEL", "MONITOR", g.Name(), "127.0.0.1", g.primary.port(), 2)
 	}
-	for _, w := range waiters {
-		mustRelease(t, w.mustAcquire(t))
-	}
+	mustTakeTurns(t, waiters)
 }

@@ -20,6 +20,7 @@ import (
 	"github.com/redlatch/redlatch/conformance/redistest"
 	"github.com/redlatch/redlatch/internal/keys"
 	"github.com/redlatch/redlatch/internal/testkit/proxy"
+	"github.com/redlatch/redlatch/internal/testkit/want"
 	"github.com/redlatch/redlatch/internal/tuning"
 	"github.com/redlatch/redlatch/observe"
 	"github.com/redlatch/redlatch/tests/clients"
@@ -206,9 +207,7 @@ func TestReadOnlyReplicaIsTemporaryFailure(t *testing.T) {
 		}
 
 		replica.do(t, "REPLICAOF", "NO", "ONE")
-		for _, w := range waiters {
-			mustRelease(t, w.mustAcquire(t))
-		}
+		mustTakeTurns(t, waiters)
 	})
 }
 
@@ -222,17 +221,13 @@ func TestLeasesSurviveAddressMovingToNewPrimary(t *testing.T) {
 		newPrimary.follow(t, oldPrimary)
 		replica.follow(t, newPrimary) // acknowledges writes after the failover
 		address, err := proxy.Start(oldPrimary.Addr())
-		if err != nil {
-			t.Fatal(err)
-		}
+		want.NoError(t, err)
 		t.Cleanup(address.Close)
 
 		var holders []*holder
 		for _, c := range exampleClients {
 			for minReplicas := range 2 { // some adapters use other connections for WAIT
-				opts := frequentExtensions()
-				opts.MinReplicas = minReplicas
-				p := c.connect(t, opts, endpointAt(address.Addr()))
+				p := c.connect(t, withMinReplicas(minReplicas), endpointAt(address.Addr()))
 				holders = append(holders, holdEveryKind(t, p, fmt.Sprint(c.name, "/MinReplicas=", minReplicas)))
 			}
 		}
@@ -336,9 +331,7 @@ func terminateTLS(t *testing.T, s *server) endpoint {
 	certified := httptest.NewTLSServer(nil) // only for its certificate, which is valid for 127.0.0.1
 	certified.Close()
 	listener, err := tls.Listen("tcp", "127.0.0.1:0", &tls.Config{Certificates: certified.TLS.Certificates})
-	if err != nil {
-		t.Fatal(err)
-	}
+	want.NoError(t, err)
 	t.Cleanup(func() { listener.Close() })
 
 	forward := func(to, from net.Conn) {

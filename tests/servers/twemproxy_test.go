@@ -12,6 +12,7 @@ import (
 	"github.com/redlatch/redlatch"
 	"github.com/redlatch/redlatch/conformance/redistest"
 	"github.com/redlatch/redlatch/election"
+	"github.com/redlatch/redlatch/internal/testkit/want"
 )
 
 // While its server is down, twemproxy replies with errors such as "ERR Connection refused". They look
@@ -70,13 +71,9 @@ func startTwemproxy(t *testing.T, s *server) endpoint {
 	}
 
 	port, configFile := freePort(t), filepath.Join(t.TempDir(), "twemproxy.yml")
-	if err := os.WriteFile(configFile, fmt.Appendf(nil, twemproxyConfig, port, s.Addr()), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	want.NoError(t, os.WriteFile(configFile, fmt.Appendf(nil, twemproxyConfig, port, s.Addr()), 0o600))
 	cmd := exec.Command(path, "--conf-file", configFile, "--stats-addr", "127.0.0.1", "--stats-port", freePort(t))
-	if err := cmd.Start(); err != nil {
-		t.Fatal(err)
-	}
+	want.NoError(t, cmd.Start())
 	t.Cleanup(func() {
 		_ = cmd.Process.Kill()
 		_ = cmd.Wait()
@@ -93,9 +90,7 @@ func startTwemproxy(t *testing.T, s *server) endpoint {
 func freePort(t *testing.T) string {
 	t.Helper()
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	want.NoError(t, err)
 	defer listener.Close()
 	_, port, _ := net.SplitHostPort(listener.Addr().String())
 	return port

@@ -62,14 +62,7 @@ func TestLeasesSurviveReloadFromVanishedClusterPrimary(t *testing.T) {
 	}
 
 	validAtFailure := time.Now().Add(opts.Expiry)
-	for _, lease := range leases {
-		eventually(t, lease.Name()+" is extended by the new primary", func() bool {
-			if cause := context.Cause(lease.Context()); cause != nil {
-				t.Fatalf("the lease has ended: %v", cause)
-			}
-			return lease.ValidUntil().After(validAtFailure)
-		})
-	}
+	awaitValidityBeyond(t, validAtFailure, leases...) // only the new primary can extend them
 	for _, s := range steerings {
 		if s.isActive.Load() {
 			t.Error("a client has not asked the vanished primary for the slot map")
