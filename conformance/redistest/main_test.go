@@ -8,6 +8,7 @@ import (
 
 	"github.com/redlatch/redlatch/internal/testkit/leaktest"
 	"github.com/redlatch/redlatch/internal/testkit/testenv"
+	"github.com/redlatch/redlatch/internal/testkit/want"
 )
 
 var (
@@ -56,7 +57,5 @@ func eventually(t *testing.T, try func() error) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
-	if err := poll(ctx, try); err != nil {
-		t.Fatal(err)
-	}
+	want.NoError(t, poll(ctx, try))
 }

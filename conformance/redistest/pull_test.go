@@ -8,6 +8,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/redlatch/redlatch/internal/testkit/want"
 )
 
 func TestMissingImageIsPulled(t *testing.T) {
@@ -55,22 +57,16 @@ func startRegistry(t *testing.T) string {
 		Skipf(t, "docker-registry is not installed")
 	}
 	port, release, err := reservePort(false)
-	if err != nil {
-		t.Fatal(err)
-	}
+	want.NoError(t, err)
 	t.Cleanup(release)
 
 	addr, dir := loopbackAddr(port), t.TempDir()
 	configFile := filepath.Join(dir, "config.yml")
 	config := fmt.Sprintf("version: 0.1\nhttp: {addr: %q}\nstorage: {filesystem: {rootdirectory: %q}}\n", addr, dir)
-	if err := os.WriteFile(configFile, []byte(config), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	want.NoError(t, os.WriteFile(configFile, []byte(config), 0o600))
 
 	registry := exec.CommandContext(t.Context(), "docker-registry", "serve", configFile)
-	if err := registry.Start(); err != nil {
-		t.Fatal(err)
-	}
+	want.NoError(t, registry.Start())
 	t.Cleanup(func() { _ = registry.Wait() })
 
 	client := http.Client{Transport: &http.Transport{DisableKeepAlives: true}}

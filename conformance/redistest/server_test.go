@@ -5,11 +5,12 @@ import (
 	"errors"
 	"os/exec"
 	"path/filepath"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
+
+	"github.com/redlatch/redlatch/internal/testkit/want"
 )
 
 func TestPausedServerRepliesOnlyAfterResume(t *testing.T) {
@@ -50,9 +51,7 @@ func testKillAndRestart(t *testing.T, s *Server) {
 	if err := checkRefused(s.Addr()); err != nil {
 		t.Error(err)
 	}
-	if err := s.Resume(t.Context()); !errors.Is(err, errKilled) {
-		t.Errorf("Resume after Kill = %v; want %v", err, errKilled)
-	}
+	want.ErrorIs(t, s.Resume(t.Context()), errKilled)
 
 	Do(t, s.Restart)
 	wantReply(t, s, "value", "GET", "key")
@@ -96,9 +95,8 @@ func TestContainerWorksWithPublishedPort(t *testing.T) {
 	}
 
 	testKillAndRestart(t, Start(t, 1, &Config{Kind: Containers, Image: image, AppendOnly: true})[0])
-	if _, err := openCluster(t.Context(), &Config{Kind: containerKind}); !errors.Is(err, errUnsupported) {
-		t.Errorf("openCluster = %v; want errUnsupported", err)
-	}
+	_, err := openCluster(t.Context(), &Config{Kind: containerKind})
+	want.ErrorIs(t, err, errUnsupported)
 }
 
 // imageWithoutExposedPorts copies the files of the default image into a new one.
@@ -139,9 +137,7 @@ func TestEmbeddedServerKeepsTime(t *testing.T) {
 // Releasing a port twice would close whichever file has received its descriptor meanwhile.
 func TestConcurrentClosesWaitForOneReleaseOfThePort(t *testing.T) {
 	g, err := Open(t.Context(), 1, &Config{Kind: Embedded})
-	if err != nil {
-		t.Fatal(err)
-	}
+	want.NoError(t, err)
 	s := g.Servers()[0]
 	defer s.releasePort()
 
@@ -171,9 +167,7 @@ func TestArgsReachTheServer(t *testing.T) {
 		wantReply(t, s, "OK", "AUTH", "secret")
 
 		_, err := Open(t.Context(), 1, &Config{Kind: kind, Args: []string{"--no-such-flag", "1"}})
-		if err == nil || !strings.Contains(err.Error(), "no-such-flag") {
-			t.Errorf("Open with an unknown flag = %v; want the server's output", err)
-		}
+		want.ErrorContains(t, err, "no-such-flag")
 	})
 }
 

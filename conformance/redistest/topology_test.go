@@ -4,6 +4,8 @@ import (
 	"errors"
 	"strings"
 	"testing"
+
+	"github.com/redlatch/redlatch/internal/testkit/want"
 )
 
 func TestClusterSpreadsKeysOverItsNodes(t *testing.T) {
@@ -34,9 +36,7 @@ func TestSentinelFailsOver(t *testing.T) {
 
 		Do(t, old.Kill)
 		primary, err := s.Await(t.Context(), old)
-		if err != nil {
-			t.Fatal(err)
-		}
+		want.NoError(t, err)
 		wantReply(t, primary, "OK", "SET", "key", "value")
 
 		Do(t, old.Restart)

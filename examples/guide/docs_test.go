@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/redlatch/redlatch/internal/testkit/testenv"
+	"github.com/redlatch/redlatch/internal/testkit/want"
 )
 
 const repoRoot = "../.."
@@ -17,9 +18,7 @@ const repoRoot = "../.."
 func readFile(t *testing.T, elems ...string) string {
 	t.Helper()
 	content, err := os.ReadFile(filepath.Join(elems...))
-	if err != nil {
-		t.Fatal(err)
-	}
+	want.NoError(t, err)
 	return string(content)
 }
 

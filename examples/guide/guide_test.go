@@ -15,6 +15,7 @@ import (
 	"github.com/redlatch/redlatch"
 	"github.com/redlatch/redlatch/admin"
 	"github.com/redlatch/redlatch/internal/testkit/testenv"
+	"github.com/redlatch/redlatch/internal/testkit/want"
 	"github.com/redlatch/redlatch/redlatchtest"
 )
 
@@ -35,13 +36,6 @@ func check(t *testing.T, err error) {
 	t.Helper()
 	if err != nil {
 		t.Error(err)
-	}
-}
-
-func wantMessage(t *testing.T, err error, text string) {
-	t.Helper()
-	if err == nil || !strings.Contains(err.Error(), text) {
-		t.Errorf("got %v, want an error with %q", err, text)
 	}
 }
 
@@ -73,7 +67,7 @@ func timeConcurrently(t *testing.T, calls ...func() error) int {
 func TestProcessOrderSaysWhetherToRetry(t *testing.T) {
 	withTwoProcesses(t, func(t *testing.T, a, b *redlatch.Provider, node *redlatchtest.Node) {
 		check(t, processOrder(t.Context(), a, 7, func(context.Context) error {
-			wantMessage(t, processOrder(t.Context(), b, 7, succeed), "safe to retry")
+			want.ErrorContains(t, processOrder(t.Context(), b, 7, succeed), "safe to retry")
 			return nil
 		}))
 
@@ -81,7 +75,7 @@ func TestProcessOrderSaysWhetherToRetry(t *testing.T) {
 			node.Restart()
 			return nil
 		})
-		wantMessage(t, err, "possibly charged")
+		want.ErrorContains(t, err, "possibly charged")
 	})
 }
 
@@ -118,9 +112,7 @@ func TestIndexLockLastsForItsSecondTTL(t *testing.T) {
 			wantLocked("after 11 s", false)
 			return nil
 		})
-		if !errors.Is(err, redlatch.ErrExpired) {
-			t.Errorf("got %v after the TTL ran out, want ErrExpired", err)
-		}
+		want.ErrorIs(t, err, redlatch.ErrExpired)
 	})
 }
 
@@ -147,14 +139,11 @@ func TestCatalogAdmitsAnotherReaderButNoWriter(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		locks := redlatchtest.New(t, nil)
 		err := readCatalog(t.Context(), locks, func(ctx context.Context) error {
-			if _, err := locks.RWMutex("catalog").TryLock(ctx); !errors.Is(err, redlatch.ErrNotAcquired) {
-				t.Errorf("a writer got %v, want ErrNotAcquired", err)
-			}
+			_, err := locks.RWMutex("catalog").TryLock(ctx)
+			want.ErrorIs(t, err, redlatch.ErrNotAcquired)
 			return readCatalog(t.Context(), locks, func(context.Context) error { return nil })
 		})
-		if err != nil {
-			t.Error(err)
-		}
+		check(t, err)
 	})
 }
 
@@ -168,19 +157,17 @@ func TestReportIsRenderedUnderBothLocks(t *testing.T) {
 			<-ctx.Done()
 			return ctx.Err()
 		})
-		if !errors.Is(err, redlatch.ErrLost) || errors.Is(err, context.Canceled) {
-			t.Errorf("got %v after a restart, want ErrLost without a cancellation", err)
-		}
+		want.ErrorIs(t, err, redlatch.ErrLost)
+		want.ErrorIsNot(t, err, context.Canceled)
 
 		check(t, redlatch.Do(t.Context(), b.Semaphore("renderers", 3).LockerN(3), func(context.Context) error {
 			err := renderReport(t.Context(), a, nil)
-			if !errors.Is(err, redlatch.ErrNotAcquired) || errors.Is(err, redlatch.ErrNotRun) {
-				t.Errorf("got %v without a permit, want ErrNotAcquired without ErrNotRun", err)
-			}
+			want.ErrorIs(t, err, redlatch.ErrNotAcquired)
+			want.ErrorIsNot(t, err, redlatch.ErrNotRun)
 
 			// Shutdown lets the inner lock wait, until Close ends that.
-			time.AfterFunc(time.Second, func() { wantMessage(t, shutDown(a), "locks are still in use") })
-			wantMessage(t, renderReport(t.Context(), a, nil), `"renderers": the provider is closed`)
+			time.AfterFunc(time.Second, func() { want.ErrorContains(t, shutDown(a), "locks are still in use") })
+			want.ErrorContains(t, renderReport(t.Context(), a, nil), `"renderers": the provider is closed`)
 			return nil
 		}))
 	})
@@ -193,7 +180,7 @@ func TestDeploymentOutlivesTheProcessThatBeganIt(t *testing.T) {
 
 		time.Sleep(58 * time.Minute) // the retry must renew the lock, or it expires while the next pipeline waits
 		check(t, beginDeployment(t.Context(), b, "pipeline-1", "f00d"))
-		wantMessage(t, beginDeployment(t.Context(), b, "pipeline-2", "beef"), `held by "pipeline-1"`)
+		want.ErrorContains(t, beginDeployment(t.Context(), b, "pipeline-2", "beef"), `held by "pipeline-1"`)
 		check(t, endDeployment(t.Context(), b, "pipeline-1"))
 		check(t, beginDeployment(t.Context(), b, "pipeline-2", "beef"))
 	})
@@ -302,11 +289,9 @@ func TestShutDownWaitsForWorkButNotForever(t *testing.T) {
 		go func() { long <- processOrder(t.Context(), a, 2, workFor(time.Hour)) }()
 		time.Sleep(time.Second)
 
-		wantMessage(t, shutDown(a), "still in use")
+		want.ErrorContains(t, shutDown(a), "still in use")
 		check(t, <-short)
-		if err := <-long; !errors.Is(err, redlatch.ErrClosed) {
-			t.Errorf("the long job returned %v, want ErrClosed", err)
-		}
+		want.ErrorIs(t, <-long, redlatch.ErrClosed)
 	})
 }
 
@@ -330,9 +315,7 @@ func TestShortRequestsSucceedBesideAJobThatYields(t *testing.T) {
 			start := time.Now()
 			for range 20 {
 				lease, err := lock(t.Context(), job.Mutex("stock"))
-				if err != nil {
-					t.Fatal(err)
-				}
+				want.NoError(t, err)
 				check(t, lease.Run(t.Context(), workFor(500*time.Millisecond)))
 			}
 			if took := time.Since(start); took > 18*time.Second { // it must not wait for the last request
@@ -370,9 +353,7 @@ func TestJobYieldsUntilItsContextEndsOrForAMinute(t *testing.T) {
 
 		start = time.Now()
 		lease, err := lockWhenIdle(t.Context(), job.Mutex("stock"))
-		if err != nil {
-			t.Fatal(err)
-		}
+		want.NoError(t, err)
 		if took := time.Since(start); took < time.Minute || took > 65*time.Second {
 			t.Errorf("got the lock after %v, want just over a minute", took)
 		}

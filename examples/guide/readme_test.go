@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/redlatch/redlatch/conformance/redistest"
+	"github.com/redlatch/redlatch/internal/testkit/want"
 )
 
 const modulePath = "github.com/redlatch/redlatch"
@@ -78,9 +79,7 @@ var (
 // writeModule writes a module with the given sources, by file name, and returns its folder.
 func writeModule(t *testing.T, files map[string]string) string {
 	root, err := filepath.Abs(repoRoot)
-	if err != nil {
-		t.Fatal(err)
-	}
+	want.NoError(t, err)
 
 	// The module gets the adapter that it imports, and with it the client that the adapter requires.
 	sources := strings.Join(slices.Collect(maps.Values(files)), "\n")
@@ -93,9 +92,7 @@ func writeModule(t *testing.T, files map[string]string) string {
 
 	dir := t.TempDir()
 	for name, content := range files {
-		if err := os.WriteFile(filepath.Join(dir, name), []byte(content), 0o600); err != nil {
-			t.Fatal(err)
-		}
+		want.NoError(t, os.WriteFile(filepath.Join(dir, name), []byte(content), 0o600))
 	}
 	return dir
 }

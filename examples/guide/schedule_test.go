@@ -14,6 +14,7 @@ import (
 
 	"github.com/redlatch/redlatch"
 	"github.com/redlatch/redlatch/conformance/redistest"
+	"github.com/redlatch/redlatch/internal/testkit/want"
 	"github.com/redlatch/redlatch/redlatchtest"
 )
 
@@ -123,7 +124,7 @@ func TestTickRunsOnceAfterAShortOutage(t *testing.T) {
 		node := &redlatchtest.Node{}
 		node.Fail(nil)
 		time.AfterFunc(50*time.Second, node.Recover)
-		wantMessage(t, redlatchtest.New(t, nil, node).Ping(t.Context()), "refused")
+		want.ErrorContains(t, redlatchtest.New(t, nil, node).Ping(t.Context()), "refused")
 
 		if runs := runTick(t, []*redlatchtest.Node{node}, day, 0, 0, time.Second); runs != 1 {
 			t.Errorf("the job ran %d times", runs)
@@ -135,7 +136,7 @@ func TestTickFailsAfterAMinuteOfOutage(t *testing.T) {
 	withTwoProcesses(t, func(t *testing.T, a, _ *redlatch.Provider, node *redlatchtest.Node) {
 		node.Fail(nil)
 		start := time.Now()
-		wantMessage(t, runOncePerTick(t.Context(), a.Mutex("digest"), day, succeed), "refused")
+		want.ErrorContains(t, runOncePerTick(t.Context(), a.Mutex("digest"), day, succeed), "refused")
 		if took := time.Since(start); took != time.Minute {
 			t.Errorf("gave up after %v, want a minute", took)
 		}
@@ -182,7 +183,7 @@ func TestPausedReplicaNeitherRunsTheTickNorKeepsTheLock(t *testing.T) {
 				time.Sleep(10 * time.Second)
 			}
 		}}
-		wantMessage(t, runOncePerTick(paused, a.Mutex("digest"), time.Minute, succeed), "was paused")
+		want.ErrorContains(t, runOncePerTick(paused, a.Mutex("digest"), time.Minute, succeed), "was paused")
 		check(t, redlatch.Do(t.Context(), redlatch.Within(b.Mutex("digest"), 0), succeed))
 	})
 }
@@ -194,14 +195,12 @@ func TestTickRunsAfterARestart(t *testing.T) {
 	client := redis.NewClient(&redis.Options{Addr: servers[0].Addr()})
 	defer client.Close()
 	locks, err := newProvider(client)
-	if err != nil {
-		t.Fatal(err)
-	}
+	want.NoError(t, err)
 	defer locks.Close()
 
 	check(t, locks.Ping(t.Context()))
 	redistest.Do(t, servers[0].Restart)
-	wantMessage(t, locks.Ping(t.Context()), "RESTARTED")
+	want.ErrorContains(t, locks.Ping(t.Context()), "RESTARTED")
 
 	runs := 0
 	check(t, runOncePerTick(t.Context(), locks.Mutex("digest"), day, func(context.Context) error { runs++; return nil }))

@@ -16,6 +16,7 @@ import (
 
 	"github.com/redlatch/redlatch"
 	"github.com/redlatch/redlatch/conformance/redistest"
+	"github.com/redlatch/redlatch/internal/testkit/want"
 )
 
 var pools = map[string]func(t *testing.T, addr string) redsyncredis.Pool{
@@ -92,9 +93,7 @@ func testOtherKinds(t *testing.T, a, b *redlatch.Provider) {
 	}
 	for _, pair := range conflicts {
 		lease, err := pair[0].Lock(t.Context())
-		if err != nil {
-			t.Fatal(err)
-		}
+		want.NoError(t, err)
 		err = lease.Run(t.Context(), func(ctx context.Context) error {
 			if _, err := pair[1].TryLock(ctx); !errors.Is(err, redlatch.ErrNotAcquired) {
 				t.Errorf("TryLock(%s) = %v, want ErrNotAcquired", pair[1].Name(), err)

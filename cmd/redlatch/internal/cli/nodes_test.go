@@ -7,14 +7,14 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/redlatch/redlatch/internal/testkit/want"
 )
 
 func readNodes(t *testing.T, content string) ([]string, error) {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "nodes")
-	if err := os.WriteFile(path, []byte(content), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	want.NoError(t, os.WriteFile(path, []byte(content), 0o600))
 	return newApp().readNodesFile(t.Context(), path)
 }
 

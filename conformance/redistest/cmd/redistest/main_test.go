@@ -14,6 +14,7 @@ import (
 
 	"github.com/redlatch/redlatch/conformance/redistest"
 	"github.com/redlatch/redlatch/internal/testkit/testenv"
+	"github.com/redlatch/redlatch/internal/testkit/want"
 )
 
 // The test binary acts as the command if this variable is set.
@@ -62,9 +63,7 @@ func TestServersAreRemovedAfterASignal(t *testing.T) {
 				if !accepts(addr) {
 					t.Fatalf("no server is listening on %q", addr)
 				}
-				if err := cmd.Process.Signal(signal); err != nil {
-					t.Fatal(err)
-				}
+				want.NoError(t, cmd.Process.Signal(signal))
 				for start := time.Now(); accepts(addr); time.Sleep(20 * time.Millisecond) {
 					if time.Since(start) > time.Minute {
 						t.Fatal("the server is still running")
@@ -80,9 +79,7 @@ func startIdleCommand(t *testing.T, kind redistest.Kind) (cmd *exec.Cmd, addr st
 	cmd = command(kind, "--", "sh", "-c", `echo "$REDLATCH_ADDRS"; read -r _`)
 	stdin, _ := cmd.StdinPipe()
 	stdout, _ := cmd.StdoutPipe()
-	if err := cmd.Start(); err != nil {
-		t.Fatal(err)
-	}
+	want.NoError(t, cmd.Start())
 	t.Cleanup(func() {
 		_ = stdin.Close()
 		_ = cmd.Wait()
