@@ -67,9 +67,9 @@ func TestCallsAvoidASharedConnectionThatHasGoneSilent(t *testing.T) {
 		lost := make(chan error, 1)
 		go func() { lost <- eval(s) }()
 
-		time.Sleep(time.Second)
+		time.Sleep(199 * time.Millisecond)
 		if err := eval(s); err != nil {
-			t.Errorf("a second later, Eval() = %v", err)
+			t.Errorf("just before a check is resent, Eval() = %v", err)
 		}
 		if err := <-lost; err == nil {
 			t.Error("the call on the dropped connection has succeeded")
