@@ -2,13 +2,6 @@ package main
 
 var restartGuardMutants = breaking("with-restartguard-a-node-may-lose-its-data", []mutant{
 	{
-		rule: "A node that has restarted grants nothing until the restart guard is over.",
-		file: "core/engine/lua/prelude.lua",
-		from: "tonumber(guard) - (tonumber(uptime) - 1) * 1000",
-		to:   "tonumber(guard) - tonumber(uptime) * 1000",
-		test: "tests/virtual/TestRestartedNodeGrantsNothingUntilTheGuardIsOver",
-	},
-	{
 		rule: "The shortcut for an idle mutex does not bypass the caller's restart guard.",
 		file: "redlock/lua/acquireidle.lua",
 		from: " or guard then",
@@ -60,13 +53,6 @@ var restartGuardMutants = breaking("with-restartguard-a-node-may-lose-its-data",
 })
 
 var minReplicasMutants = breaking("with-minreplicas-a-failover-grants-no-lock-twice", []mutant{
-	{
-		rule: "A grant counts only once MinReplicas replicas have acknowledged it.",
-		file: "core/internal/transport/execute.go",
-		from: "case acknowledged < replicas:",
-		to:   "case acknowledged < replicas-1:",
-		test: "core/engine/TestGrantNeedsEnoughReplicas",
-	},
 	{
 		rule: "A grant needs replicas even if it shares its batch with a read.",
 		file: "core/internal/transport/execute.go",

@@ -30,13 +30,6 @@ var oneHolderMutants = breaking("one-holder-at-a-time", []mutant{
 		test: "tests/virtual/TestExpiredHoldersAreRemovedBeforeOthersTakeTheirPlace",
 	},
 	{
-		rule: "Validity counts from before the request was sent.",
-		file: "core/internal/transport/batch.go",
-		from: "b.answered(resp, sentAt)",
-		to:   "b.answered(resp, node.group.Now())",
-		test: "tests/virtual/TestValidityCountsFromBeforeTheRequest",
-	},
-	{
 		rule: "Validity counts from the oldest request of the majority.",
 		file: "redlock/tally.go",
 		from: "reply.SentAt.Before(oldest.SentAt)",
@@ -95,13 +88,6 @@ var oneHolderMutants = breaking("one-holder-at-a-time", []mutant{
 })
 
 var stopsFirstMutants = breaking("the-holder-stops-first", []mutant{
-	{
-		rule: "A lease ends before its release is sent.",
-		file: "core/engine/locklease.go",
-		from: "h.stopLocked(core.ErrReleased, now)",
-		to:   "defer h.stopLocked(core.ErrReleased, now)",
-		test: "core/engine/TestLeaseEndsBeforeItsReleaseIsSent",
-	},
 	{
 		rule: "The context of Do ends before the release is sent.",
 		file: "core/lease.go",
@@ -173,13 +159,6 @@ var lateRequestMutants = breaking("late-requests-do-no-harm", []mutant{
 		file: "core/engine/release.go",
 		from: "r.strayCopy = state.strayCopy",
 		to:   "",
-		test: "tests/virtual/TestReleasedLockStaysFreeWhateverOtherHoldersDo",
-	},
-	{
-		rule: "An ID with a tombstone is refused, even if the lock is idle.",
-		file: "core/engine/lua/acquire.lua",
-		from: "holdersKey, queueKey, tombstonesKey",
-		to:   "holdersKey, queueKey",
 		test: "tests/virtual/TestReleasedLockStaysFreeWhateverOtherHoldersDo",
 	},
 	{

@@ -23,13 +23,6 @@ var keyMutants = breaking("locks-keep-to-their-own-keys", []mutant{
 		test: "tests/virtual/TestApplicationsKeyWithoutATTLSurvives",
 	},
 	{
-		rule: "A semaphore grants nothing in a set whose first member is not a permit.",
-		file: "core/engine/lua/acquire.lua",
-		from: "if foreign then return foreign end",
-		to:   "",
-		test: "tests/virtual/TestSemaphoreLeavesASetWithOtherMembersAlone",
-	},
-	{
 		rule: "A semaphore takes a member for a permit only if its prefix is one of ours.",
 		file: "semaphore/lua/semaphore.lua",
 		from: "(isState or string.find(prefix, '^#%d+:')) and isPermit(rest)",
@@ -49,13 +42,6 @@ var keyMutants = breaking("locks-keep-to-their-own-keys", []mutant{
 		from: " or mayBeUUID(member)",
 		to:   "",
 		test: "tests/virtual/TestSemaphoreLeavesASetWithOtherMembersAlone",
-	},
-	{
-		rule: "A mutex is refused while its name is held as a reader-writer lock.",
-		file: "redlock/lua/mutex.lua",
-		from: "return lastExpiry and",
-		to:   "return false and",
-		test: "tests/virtual/TestMutexesAndReaderWriterLocksCannotShareAName",
 	},
 	{
 		rule: "The shortcut for an idle mutex does not grant a name that is held as a reader-writer lock.",

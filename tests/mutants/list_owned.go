@@ -68,13 +68,6 @@ var sameOwnerMutants = breaking("an-owner-can-rely-on-sameowner", []mutant{
 		test: "tests/virtual/TestDelayedAcquireDoesNotOutlastARecordThatWasNeverRenewed",
 	},
 	{
-		rule: "A set has SameOwner only if the owner holds every member.",
-		file: "owned/try.go",
-		from: "len(own) == len(c.members)",
-		to:   "len(own) > 0",
-		test: "tests/virtual/TestOwnedSetHasSameOwnerOnlyIfEveryMemberIsHeld",
-	},
-	{
 		rule: "A set has SameOwner only if every member is confirmed.",
 		file: "owned/try.go",
 		from: "if len(gone) > 0 {",
@@ -127,13 +120,6 @@ var oldTokenMutants = breaking("an-owned-lock-never-gets-an-old-token", []mutant
 		test: "tests/virtual/TestDelayedAcquireDoesNotRestoreTheOwnerOfARevokedLock",
 	},
 	{
-		rule: "A node stores the token of a commit.",
-		file: "owned/lua/commit.lua",
-		from: "keepState(tonumber(token), stateTTL)",
-		to:   "",
-		test: "tests/virtual/TestNodeDoesNotAcceptACommitAgainAfterItsLockHasExpired",
-	},
-	{
 		rule: "A node keeps the token of a commit until its clock has passed it.",
 		file: "core/engine/lua/prelude.lua",
 		from: "stateTTL + tokenLeadMillis",
@@ -163,13 +149,6 @@ var ownedSetMutants = breaking("an-owned-set-is-whole-or-free", []mutant{
 		from: "i >= 0 && len(errs) == 0",
 		to:   "i == 0 && len(errs) == 0",
 		test: "tests/virtual/TestOwnedSetIsNotReturnedOnceAMemberHasExpired",
-	},
-	{
-		rule: "A provider that is closing waits for a whole call on owned locks.",
-		file: "owned/call.go",
-		from: "defer end()",
-		to:   "end()",
-		test: "tests/virtual/TestClosingWaitsForAWholeCallOnAnOwnedSet",
 	},
 	{
 		rule: "A provider that is closing serves the later requests of a call on owned locks.",

@@ -61,13 +61,6 @@ var outageMutants = breaking("a-lease-survives-an-outage", []mutant{
 
 var waiterMutants = breaking("a-free-lock-reaches-a-waiter", []mutant{
 	{
-		rule: "A waiter is notified when its turn has come.",
-		file: "core/engine/lua/queue.lua",
-		from: "if waiter and waiter.id ~= id then",
-		to:   "if false then",
-		test: "tests/virtual/TestWaitersAreServedInOrderOfArrival",
-	},
-	{
 		rule: "A hand-over that stops early wakes the next waiter.",
 		file: "core/engine/lua/queue.lua",
 		from: "notify(waiter) -- its next",

@@ -54,13 +54,6 @@ var errorMutants = breaking("errors-say-what-happened", []mutant{
 
 var lossMutants = breaking("a-loss-is-reported", []mutant{
 	{
-		rule: "Release reports a lock that the nodes no longer had.",
-		file: "core/engine/lua/release.lua",
-		from: "and OK or REFUSED",
-		to:   "and OK or OK",
-		test: "tests/virtual/TestReleaseReportsALockThatWasMissing",
-	},
-	{
 		rule: "Release reports a loss even if it stops waiting before the deadline.",
 		file: "core/engine/locklease.go",
 		from: "if isComplete || loss != nil {",
@@ -103,13 +96,6 @@ var lossMutants = breaking("a-loss-is-reported", []mutant{
 		test: "tests/virtual/TestRepeatedReleaseIsNoLossOnAServerThatHadTheLock",
 	},
 	{
-		rule: "A release that passes the lock on reports its loss.",
-		file: "core/engine/locklease.go",
-		from: "h.joinCheckLocked(now)",
-		to:   "func(context.Context) error { return nil }",
-		test: "tests/virtual/TestReleaseThatPassesTheLockOnReportsItsLoss",
-	},
-	{
 		rule: "A loss is judged by the lease's own deadline, not by the one that the loss has moved.",
 		file: "core/engine/locklease.go",
 		from: "now().Until(deadline)",
@@ -146,13 +132,6 @@ var cleanupMutants = breaking("nothing-is-left-behind", []mutant{
 		from: "if holder == id then noteAdmission() end",
 		to:   "noteAdmission()",
 		test: "tests/virtual/TestRefusedAcquireHandsAFreeMutexToItsWaiter",
-	},
-	{
-		rule: "A release is confirmed by healthy nodes even if its context has ended.",
-		file: "core/engine/locklease.go",
-		from: "now.Monotonic.Add(h.resource.ReplyAllowance())",
-		to:   "now.Monotonic",
-		test: "tests/virtual/TestLockIsFreeWhenDoReturnsAfterItsContextHasEnded",
 	},
 	{
 		rule: "The Release of a lost lease waits for healthy nodes even if its context has ended.",

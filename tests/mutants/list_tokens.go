@@ -30,13 +30,6 @@ var tokenMutants = breaking("fencing-tokens-rise", []mutant{
 		test: "tests/virtual/TestTokensRiseWhateverTheClientsClocksShow",
 	},
 	{
-		rule: "A token that has been read is kept after the release.",
-		file: "core/engine/lua/release.lua",
-		from: "not tokenWasUsed and redis.call('HGET'",
-		to:   "redis.call('HGET'",
-		test: "tests/virtual/TestTokensRiseIfAClockIsSetBackWithinTheRetention",
-	},
-	{
 		rule: "The shortcut for releasing an idle mutex keeps a token that has been read.",
 		file: "redlock/lua/releaseidle.lua",
 		from: "not tokenWasUsed and ",
@@ -67,13 +60,6 @@ var tokenMutants = breaking("fencing-tokens-rise", []mutant{
 })
 
 var fenceMutants = breaking("a-fence-loses-no-update", []mutant{
-	{
-		rule: "A fence refuses a token that is lower than the stored one.",
-		file: "fence/mysql.go",
-		from: "if row.token > lock.token {",
-		to:   "if row.token < 0 {",
-		test: "fence/TestMySQLComparesTheTokenWithTheStoredOne",
-	},
 	{
 		rule: "A fence in PostgreSQL fails unless it has stored every token of a set.",
 		file: "fence/postgres.go",

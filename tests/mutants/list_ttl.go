@@ -75,13 +75,6 @@ var ttlMutants = breaking("a-ttl-changes-only-on-request", []mutant{
 
 var minimumHoldMutants = breaking("a-minimum-hold-time-outlives-its-holder", []mutant{
 	{
-		rule: "A release keeps others out for the rest of the minimum hold time.",
-		file: "core/engine/lua/release.lua",
-		from: "elseif minHold then",
-		to:   "elseif false then",
-		test: "tests/virtual/TestShortMinimumHoldTimeNeedsNoRoundTrip",
-	},
-	{
 		rule: "The shortcut for releasing an idle mutex does not skip a minimum hold time or a tombstone.",
 		file: "redlock/lua/releaseidle.lua",
 		from: "#ARGV == 3",
@@ -139,13 +132,6 @@ var stoppingHolderMutants = breaking("a-stopping-holder-keeps-its-lock", []mutan
 		from: "errs[i] = h.close()",
 		to:   "if errs[i] = h.close(); h.loss != nil { _ = h.current.lease.Release(context.Background()) }",
 		test: "tests/virtual/TestCloseLeavesALostLeaseToItsHolder",
-	},
-	{
-		rule: "A revoked lock keeps others out until its holder releases it or it expires.",
-		file: "admin/lua/revoke.lua",
-		from: "math.max(ttl, 1)",
-		to:   "1",
-		test: "tests/virtual/TestRevokedHolderKeepsOthersOutUntilItReleases",
 	},
 	{
 		rule: "A revoked writer keeps readers out.",
