@@ -90,8 +90,11 @@ func (r *graceRun) replaceLivePrimary(keep sim.Keep, hang time.Duration) {
 	returnConnection := r.rival.link.Borrow()
 	r.primary = r.promoteReplica(keep)
 	for _, p := range r.processes() {
-		successor := r.primary
-		time.AfterFunc(pick(r.random, 0, second/2, second), func() {
+		successor, delay := r.primary, pick(r.random, 0, second/2, second)
+		if p == r.holder && p.hasTwoMethods && hang > 0 { // its checks would use up their copies on the hung server
+			delay = 0
+		}
+		time.AfterFunc(delay, func() {
 			p.link.Move(successor)
 			p.link.DropConnections()
 		})

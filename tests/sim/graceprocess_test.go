@@ -25,6 +25,8 @@ type graceProcess struct {
 	run  *graceRun
 	link *sim.Link // to the primary
 
+	hasTwoMethods bool
+
 	// These describe the replies from which the process could tell which server has sent them. run.mu guards them.
 	server        *sim.Node
 	runID         string
@@ -41,9 +43,10 @@ func (r *graceRun) newProcess(name string, poolSizes ...int) *graceProcess {
 	p.link.OnReply = p.recordReply
 
 	poolSize := pick(r.random, poolSizes...)
-	isFIFO, hasTwoMethods := r.random.chance(0.5), r.random.chance(0.4)
+	isFIFO := r.random.chance(0.5)
+	p.hasTwoMethods = r.random.chance(0.4)
 	r.note("%s: pool of %d, FIFO %t, two methods %t, honors contexts %t, read timeout %v",
-		name, poolSize, isFIFO, hasTwoMethods, client.HonorsContext, client.ReadTimeout)
+		name, poolSize, isFIFO, p.hasTwoMethods, client.HonorsContext, client.ReadTimeout)
 	p.link.SetPool(poolSize, isFIFO)
 	var burst sync.WaitGroup
 	for range poolSize {
@@ -55,7 +58,7 @@ func (r *graceRun) newProcess(name string, poolSizes ...int) *graceProcess {
 	if r.isCluster {
 		adapter = clusterClient{p.link, client.Link(otherShard)}
 	}
-	if hasTwoMethods {
+	if p.hasTwoMethods {
 		adapter = struct{ core.Scripter }{adapter}
 	}
 
