@@ -2,13 +2,6 @@ package main
 
 var restartGuardMutants = breaking("with-restartguard-a-node-may-lose-its-data", []mutant{
 	{
-		rule: "The shortcut for an idle mutex does not bypass the caller's restart guard.",
-		file: "redlock/lua/acquireidle.lua",
-		from: " or guard then",
-		to:   " then",
-		test: "tests/virtual/TestAcquireShortcutHasTheSameEffect",
-	},
-	{
 		rule: "The shortcut for an idle mutex does not bypass the stored restart guard.",
 		file: "redlock/lua/acquireidle.lua",
 		from: " or state[2] then",

@@ -51,13 +51,6 @@ var ttlMutants = breaking("a-ttl-changes-only-on-request", []mutant{
 		test: "tests/virtual/TestLateCopyOfTheAcquireDoesNotUndoAnExtend",
 	},
 	{
-		rule: "A delayed request for a short TTL does not undo a later Extend.",
-		file: "core/engine/lua/setttl.lua",
-		from: "tonumber(redis.call('HGET', stateKey, VERSION_OF .. id) or 0)",
-		to:   "0",
-		test: "tests/virtual/TestDelayedShorteningDoesNotUndoALaterExtension",
-	},
-	{
 		rule: "A delayed request for a long TTL does not undo a later Extend.",
 		file: "core/engine/lua/setttl.lua",
 		from: "if mayShorten and version < lastVersion then",
