@@ -21,7 +21,7 @@ func (p *process) checkNothingIsRemembered() {
 
 var (
 	// permanentCollections are the maps and slices that grow only with the servers and their restarts.
-	permanentCollections = []string{"nodes", "batchers", "writtenAt", "byID", "byShard"}
+	permanentCollections = []string{"nodes", "batchers", "writtenAt", "byID", "byRunID", "byShard"}
 
 	// workCounts are the fields that count work in progress. A list.List has len.
 	workCounts = []string{"len", "count", "users", "live", "inFlight", "resends"}
