@@ -60,7 +60,7 @@ func CheckOut(
 	err = inFencedTx(ctx, db, fence.All(tokens...), sell)
 	if errors.Is(err, fence.ErrStaleToken) {
 		// If a failover has forgotten a later owner, the cart still holds the seats, and HoldSeats would only renew the
-		// stale tokens. A concurrent request may have got fresh ones, which this usually spares.
+		// stale tokens. So release them, unless a concurrent request has already got fresh ones.
 		current, _ := set.Renew(ctx, cartID, holdTime)
 		if slices.EqualFunc(current, records, func(a, b owned.Record) bool { return a.Token == b.Token }) {
 			_ = set.Release(ctx, cartID)
