@@ -15,8 +15,9 @@ const (
 )
 
 const (
-	maxEvents = 2
-	maxOutage = 12 * second
+	maxEvents      = 2
+	maxOutage      = 12 * second
+	defaultTimeout = 3 * second // of redlatch.Options
 )
 
 // An event is something that happens to the primary of a graceRun. It returns once a primary is serving again.
@@ -81,7 +82,7 @@ func (r *graceRun) failOverOnPurpose(o outage) { r.replaceLivePrimary(o.keep, 0)
 func (r *graceRun) hangAndWake(o outage) {
 	r.primary.Pause()
 	time.Sleep(o.length)
-	r.replaceLivePrimary(o.keep, r.random.between(0, 25*second))
+	r.replaceLivePrimary(o.keep, r.random.between(0, pick(r.random, 5*second, 25*second)))
 }
 
 // replaceLivePrimary promotes a replica while the primary still runs, or hangs for the given time.
@@ -97,13 +98,16 @@ func (r *graceRun) replaceLivePrimary(keep sim.Keep, hang time.Duration) {
 		time.AfterFunc(delay, func() {
 			p.link.Move(successor)
 			p.link.DropConnections()
+			if mayGrantLate := hang > delay && hang <= delay+defaultTimeout; mayGrantLate && p == r.holder {
+				p.link.SilenceConnections()
+			}
 		})
 	}
 	wakesAt := time.Now().Add(hang)
 	time.AfterFunc(hang, old.Resume)
 
 	// A Cluster's former primary soon learns of its successor. Sentinel takes 8 to 18 s, once it can reach it.
-	demotionTime := r.random.between(8*second, 18*second)
+	demotionTime := pick(r.random, r.random.between(8*second, 18*second), 18*second)
 	if r.isCluster {
 		demotionTime = second
 	}
