@@ -98,8 +98,8 @@ func (r *graceRun) replaceLivePrimary(keep sim.Keep, hang time.Duration) {
 		time.AfterFunc(delay, func() {
 			p.link.Move(successor)
 			p.link.DropConnections()
-			if mayGrantLate := hang > delay && hang <= delay+defaultTimeout; mayGrantLate && p == r.holder {
-				p.link.SilenceConnections()
+			if wakesInTime := hang > delay && hang <= delay+defaultTimeout; wakesInTime && p == r.holder {
+				p.link.SilenceConnections() // the promise excludes that it answers the holder's pending calls
 			}
 		})
 	}
