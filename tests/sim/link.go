@@ -289,7 +289,7 @@ func (l *Link) execute(conn connection, req request, rng *rand.Rand) (resp respo
 			return response{err: err}
 		}
 		if l.cluster.config.Log != nil {
-			l.cluster.logf("%v: %s %s %.60q = %v", l, scriptName(call), call.Keys[0], call.Args, reply)
+			l.cluster.logf("%v: %s %s %.60q = %v", l, calledScript(call), call.Keys[0], call.Args, reply)
 		}
 		resp.replies = append(resp.replies, reply)
 	}

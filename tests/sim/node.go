@@ -1,7 +1,6 @@
 package sim
 
 import (
-	"crypto/sha1"
 	"fmt"
 	"regexp"
 	"slices"
@@ -145,25 +144,25 @@ func (n *Node) TakeLongestScript() (commands int) {
 	return commands
 }
 
-var (
-	scriptHeader = regexp.MustCompile(`(?m)^-- (\w+)\.lua: `)
-	scriptNames  sync.Map // by SHA-1 digest
-)
+// ScriptName returns the name in the header of a script's last file, such as "acquire" for "-- acquire.lua: ".
+func ScriptName(source string) string {
+	header, _, _ := strings.CutLast(source, ".lua: ")
+	_, name, _ := strings.CutLast(header, "-- ")
+	return name
+}
 
-// scriptName returns the name in the last header of a call's script, such as "acquire". For EVALSHA, it returns
-// "" unless it has seen the source.
-func scriptName(call core.Call) string {
+var scriptNames sync.Map // by SHA-1 digest
+
+// calledScript returns the name of a call's script. For EVALSHA, it returns "" unless it has seen the source.
+func calledScript(call core.Call) string {
 	if call.Command == "EVALSHA" {
 		name, _ := scriptNames.Load(call.Script)
 		text, _ := name.(string)
 		return text
 	}
 
-	var name string
-	for _, header := range scriptHeader.FindAllStringSubmatch(call.Script, -1) {
-		name = header[1]
-	}
-	scriptNames.Store(fmt.Sprintf("%x", sha1.Sum([]byte(call.Script))), name)
+	name := ScriptName(call.Script)
+	scriptNames.Store(digest.Of(call.Script), name)
 	return name
 }
 
