@@ -22,6 +22,10 @@ var luaProgram = flag.String("lua", "", "run the scripts in this `program`, such
 // lua runs the scripts of every node. It is nil without the flag -lua.
 var lua *interpreter.Interpreter
 
+// repeatsOnSeveralNodes reports whether a test that has run on one node also runs on more. That would show nothing new
+// about another version of Lua, which is slow to call.
+func repeatsOnSeveralNodes() bool { return lua == nil }
+
 var repository = testenv.VisibleFiles("../..")
 
 func TestMain(m *testing.M) {
