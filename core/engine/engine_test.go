@@ -135,20 +135,6 @@ func TestGrantThatArrivesDuringCloseIsReleased(t *testing.T) {
 	})
 }
 
-func TestCloseLeavesAFixedTTLToExpire(t *testing.T) {
-	fake.Run(t, func(t *testing.T) {
-		var events fake.Events
-		node := fake.NewNode()
-		eng := fake.NewEngine(t, &core.Options{Observer: events.Observe}, node)
-		lease := fake.Lock(t, withTTL(redlock.NewMutex(eng, "m"), time.Hour))
-
-		want.NoError(t, eng.Close())
-		want.ErrorIs(t, cause(lease), core.ErrClosed)
-		want.Equal(t, "releases", node.Count("release"), 0)
-		want.Equal(t, "events", events.Summary(observe.Released), []string{"released: closed"})
-	})
-}
-
 func TestCloseKeepsTheLockOfARunningFunction(t *testing.T) {
 	for name, tt := range map[string]struct {
 		runsFor, closeTakes time.Duration

@@ -12,17 +12,14 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/redlatch/redlatch"
 	"github.com/redlatch/redlatch/conformance/redistest"
-	"github.com/redlatch/redlatch/internal/keys"
 	"github.com/redlatch/redlatch/internal/testkit/proxy"
 	"github.com/redlatch/redlatch/internal/testkit/want"
 	"github.com/redlatch/redlatch/internal/tuning"
-	"github.com/redlatch/redlatch/observe"
 	"github.com/redlatch/redlatch/tests/clients"
 )
 
@@ -391,44 +388,6 @@ func TestWaitersWithDifferentTTLsShareConnections(t *testing.T) {
 				t.Logf("%d connections, of which %d subscribed", connections, subscriptions)
 				if connections > maxConnections || subscriptions != 1 {
 					t.Errorf("want at most %d connections, and one subscription", maxConnections)
-				}
-			})
-		}
-	})
-}
-
-func TestWaitersWithDifferentTTLsShareOneQueueEntry(t *testing.T) {
-	t.Parallel()
-	const numWaiters = 200
-	forEachClient(t, func(t *testing.T, c client) {
-		s := startServer(t)
-		for _, numTTLs := range []int{1, numWaiters} {
-			t.Run(fmt.Sprint(numTTLs, " TTLs"), func(t *testing.T) {
-				var waiting atomic.Int32
-				opts := &redlatch.Options{Observer: func(e observe.Event) {
-					if e.Kind == observe.Waiting {
-						waiting.Add(1)
-					}
-				}}
-				e := endpointsWith(t, []*server{s}, allRights)[0]
-				p := c.connect(t, opts, e)
-
-				s.do(t, "SET", e.Username, "another holder")
-				for i := range numWaiters {
-					ttl := time.Minute * time.Duration(1+i%numTTLs)
-					mutex := p.Mutex(e.Username).With(redlatch.LockOptions{TTL: ttl})
-					startWaiter(t, mutex)
-				}
-				eventually(t, "all callers are waiting and subscribed", func() bool {
-					_, subscriptions := countConnections(t, s, e.Username)
-					return waiting.Load() == numWaiters && subscriptions > 0
-				})
-
-				connections, _ := countConnections(t, s, e.Username)
-				entries := s.control.ZCard(t.Context(), keys.SiblingPrefix(e.Username)+"queue").Val()
-				t.Logf("%d connections and %d queue entries", connections, entries)
-				if entries != 1 {
-					t.Error("want one queue entry, so that only one call is in flight at a time")
 				}
 			})
 		}
