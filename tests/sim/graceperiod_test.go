@@ -2,7 +2,7 @@ package sim_test
 
 // This simulation checks the promise of the grace period. One process holds some locks, and a rival keeps trying to
 // take them, while their server restarts or is replaced (graceevents_test.go). Each seed stays within the promise's
-// conditions.
+// conditions, except that outside a Cluster, the rival may miss a failover after which the old primary is out of reach.
 
 import (
 	"context"
