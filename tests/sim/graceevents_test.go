@@ -15,9 +15,8 @@ const (
 )
 
 const (
-	maxEvents      = 2
-	maxOutage      = 12 * second
-	defaultTimeout = 3 * second // of redlatch.Options
+	maxEvents = 2
+	maxOutage = 12 * second
 )
 
 // An event is something that happens to the primary of a graceRun. It returns once a primary is serving again.
@@ -89,19 +88,14 @@ func (r *graceRun) hangAndWake(o outage) {
 func (r *graceRun) replaceLivePrimary(keep sim.Keep, hang time.Duration) {
 	old := r.primary
 	returnConnection := r.rival.link.Borrow()
-	r.primary = r.promoteReplica(keep)
+	successor := r.promoteReplica(keep)
+	r.primary = successor
 	for _, p := range r.processes() {
-		successor, delay := r.primary, pick(r.random, 0, second/2, second)
+		delay := pick(r.random, 0, second/2, second)
 		if p == r.holder && p.hasTwoMethods && hang > 0 { // its checks would use up their copies on the hung server
 			delay = 0
 		}
-		time.AfterFunc(delay, func() {
-			p.link.Move(successor)
-			p.link.DropConnections()
-			if wakesInTime := hang > delay && hang <= delay+defaultTimeout; wakesInTime && p == r.holder {
-				p.link.SilenceConnections() // the promise excludes that it answers the holder's pending calls
-			}
-		})
+		time.AfterFunc(delay, func() { p.leave(successor, hang-delay) })
 	}
 	wakesAt := time.Now().Add(hang)
 	time.AfterFunc(hang, old.Resume)

@@ -15,8 +15,10 @@ import (
 	"github.com/redlatch/redlatch/tests/sim"
 )
 
-// maxPoolSize is how many dead connections the promise allows for.
-const maxPoolSize = 10
+const (
+	maxPoolSize    = 10         // how many dead connections the promise allows for
+	defaultTimeout = 3 * second // of redlatch.Options
+)
 
 // A graceProcess is the holder or the rival of a graceRun. It has default options.
 type graceProcess struct {
@@ -98,6 +100,23 @@ func (p *graceProcess) recordReply(server *sim.Node, calls []core.Call, replies 
 		p.wasIdle = p.wasIdle || now.Sub(p.usedAt) >= tuning.MaxRecoveryTime
 	}
 	p.server, p.runID, p.usedAt = server, identity.RunID, now
+}
+
+// leave moves the process to a new primary. The old one hangs for the given time yet. If it then answers pending calls
+// in time for them to count, the promise covers only a rival that ignores its grants.
+func (p *graceProcess) leave(successor *sim.Node, hang time.Duration) {
+	p.link.Move(successor)
+	p.link.DropConnections()
+	if hang <= 0 || hang > defaultTimeout {
+		return
+	}
+	if p == p.run.rival && !p.run.isCluster {
+		time.Sleep(hang - time.Microsecond)
+		if p.hasUsedSince(successor, time.Time{}) {
+			return
+		}
+	}
+	p.link.SilenceConnections()
 }
 
 func (p *graceProcess) hasBeenIdle() bool {
