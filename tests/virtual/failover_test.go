@@ -12,22 +12,20 @@ import (
 	"github.com/redlatch/redlatch/tests/sim"
 )
 
+// The simulation checks this without a guard.
 func TestHolderStopsBeforeAPromotedReplicaGrantsItsLock(t *testing.T) {
-	for name, opts := range map[string]redlatch.Options{"no guard": {}, "guard": {RestartGuard: expiry}} {
-		t.Run(name, func(t *testing.T) {
-			runAllKinds(t, func(w *world, k kind) {
-				time.Sleep(2 * expiry)
-				lease := w.lock(k.lock(w.newProcessWith(opts)))
-				next := w.wait(k.rival(w.newProcessWith(opts)))
+	opts := redlatch.Options{RestartGuard: expiry}
+	runAllKinds(t, func(w *world, k kind) {
+		time.Sleep(2 * expiry)
+		lease := w.lock(k.lock(w.newProcessWith(opts)))
+		next := w.wait(k.rival(w.newProcessWith(opts)))
 
-				w.eachNode(func(n *node) { n.FailOver(sim.KeepNone) })
-				time.Sleep(tuning.GracePeriod - fewRoundTrips)
-				w.wantEnded(lease, redlatch.ErrLost)
-				w.wantWaiting(next)
-				w.release(next.granted(tuning.GracePeriodAfterGap)) // which applies if the failover has broken a poll
-			})
-		})
-	}
+		w.eachNode(func(n *node) { n.FailOver(sim.KeepNone) })
+		time.Sleep(tuning.GracePeriod - fewRoundTrips)
+		w.wantEnded(lease, redlatch.ErrLost)
+		w.wantWaiting(next)
+		w.release(next.granted(tuning.GracePeriodAfterGap)) // which applies if the failover has broken a poll
+	})
 }
 
 func TestLeaseSurvivesAFailoverThatKeepsItsLock(t *testing.T) {

@@ -189,15 +189,19 @@ func TestLateReleaseDoesNotEraseATokenThatTheNodeDidNotIssue(t *testing.T) {
 		time.Sleep(time.Second + maxPoll)
 		wantEqual(w, "the node has been repaired", slices.Equal(n.holders(k), w.nodes[1].holders(k)), true)
 		wantEqual(w, "the token after the repair", n.token(k), formerToken)
-
-		w.mustSucceed(lease.Confirm(w.ctx))
-		token := lease.Token()
-		w.release(lease)
-		wantEqual(w, "the token after the release", n.token(k), token)
-
-		w.replay(former.conns[0].sentCalls("release"))
-		wantEqual(w, "the token after the late release", n.token(k), token)
+		w.wantTokenOutlastsLateRelease(k, lease, former)
 	}, 3)
+}
+
+// wantTokenOutlastsLateRelease releases lease, and then repeats the former holder's release on the first node.
+func (w *world) wantTokenOutlastsLateRelease(k kind, lease *redlatch.Lease, former *process) {
+	w.mustSucceed(lease.Confirm(w.ctx))
+	token := lease.Token()
+	w.release(lease)
+	wantEqual(w, "the token after the release", w.nodes[0].token(k), token)
+
+	w.replay(former.conns[0].sentCalls("release"))
+	wantEqual(w, "the token after the late release", w.nodes[0].token(k), token)
 }
 
 // A waiter that gives up its minority joins the queues again without asking for a token. A node that has become free
@@ -225,14 +229,7 @@ func TestLateReleaseDoesNotEraseTheTokenOfAWaiterThatGaveUpItsMinority(t *testin
 		lease := w.lock(k.lock(p))
 		wantEqual(w, "the node has granted the lock", slices.Equal(n.holders(k), w.nodes[1].holders(k)), true)
 		wantEqual(w, "the token after the grant", n.token(k), formerToken)
-
-		w.mustSucceed(lease.Confirm(w.ctx))
-		token := lease.Token()
-		w.release(lease)
-		wantEqual(w, "the token after the release", n.token(k), token)
-
-		w.replay(former.conns[0].sentCalls("release"))
-		wantEqual(w, "the token after the late release", n.token(k), token)
+		w.wantTokenOutlastsLateRelease(k, lease, former)
 	}, 3)
 }
 
