@@ -51,7 +51,12 @@ func runSuite(t *testing.T, poolFor func(addr string) *redis.Pool) {
 	t.Parallel()
 	conformance.Run(t, serverAddrs(t), func(t *testing.T, addr string) core.Scripter {
 		pool := poolFor(addr)
-		t.Cleanup(func() { pool.Close() })
+		t.Cleanup(func() {
+			for range pool.MaxActive { // with Wait, redigo 1.9.3's Close races with a call that is giving its slot back
+				defer pool.Get().Close()
+			}
+			pool.Close()
+		})
 		return redigo.NewAt(pool, addr)
 	}, nil)
 }
