@@ -88,10 +88,9 @@ func (r *graceRun) hangAndWake(o outage) {
 func (r *graceRun) replaceLivePrimary(keep sim.Keep, hang time.Duration) {
 	old := r.primary
 	returnConnection := r.rival.link.Borrow()
-	successor := r.promoteReplica(keep)
-	r.primary = successor
+	r.primary = r.promoteReplica(keep)
 	for _, p := range r.processes() {
-		delay := pick(r.random, 0, second/2, second)
+		successor, delay := r.primary, pick(r.random, 0, second/2, second)
 		if p == r.holder && p.hasTwoMethods && hang > 0 { // its checks would use up their copies on the hung server
 			delay = 0
 		}

@@ -15,10 +15,8 @@ import (
 	"github.com/redlatch/redlatch/tests/sim"
 )
 
-const (
-	maxPoolSize    = 10         // how many dead connections the promise allows for
-	defaultTimeout = 3 * second // of redlatch.Options
-)
+// maxPoolSize is how many dead connections the promise allows for.
+const maxPoolSize = 10
 
 // A graceProcess is the holder or the rival of a graceRun. It has default options.
 type graceProcess struct {
@@ -107,7 +105,7 @@ func (p *graceProcess) recordReply(server *sim.Node, calls []core.Call, replies 
 func (p *graceProcess) leave(successor *sim.Node, hang time.Duration) {
 	p.link.Move(successor)
 	p.link.DropConnections()
-	if hang <= 0 || hang > defaultTimeout {
+	if hang <= 0 || hang > 3*second { // the default Timeout
 		return
 	}
 	if p == p.run.rival && !p.run.isCluster {

@@ -22,8 +22,7 @@ var luaProgram = flag.String("lua", "", "run the scripts in this `program`, such
 // lua runs the scripts of every node. It is nil without the flag -lua.
 var lua *interpreter.Interpreter
 
-// repeatsOnSeveralNodes reports whether a test that has run on one node also runs on more. That would show nothing new
-// about another version of Lua, which is slow to call.
+// repeatsOnSeveralNodes is false in another version of Lua, which is slow to call. A script sees only its own node.
 func repeatsOnSeveralNodes() bool { return lua == nil }
 
 var repository = testenv.VisibleFiles("../..")
