@@ -92,7 +92,7 @@ func (p *graceProcess) recordReply(server *sim.Node, calls []core.Call, replies 
 		} else if identity.PredecessorID != "" {
 			period = tuning.GracePeriodAfterGap
 		}
-		if end := now.Add(period + 20*ms); end.After(p.periodMayLast) { // after NOSCRIPT, it starts a round trip later
+		if end := now.Add(period + 20*ms); end.After(p.periodMayLast) { // NOSCRIPT can delay a period by a round trip
 			p.periodMayLast = end
 		}
 		p.wasIdle = p.wasIdle || now.Sub(p.usedAt) >= tuning.MaxRecoveryTime
