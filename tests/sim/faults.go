@@ -84,10 +84,7 @@ func (f *Faults) choose(rng *rand.Rand) Fault {
 
 // Stats counts what has happened in one or more clusters. It is safe for concurrent use.
 type Stats struct {
-	Calls     atomic.Int64 // round trips that clients started; a pipeline counts once
-	Scripts   atomic.Int64 // that nodes ran
-	Published atomic.Int64 // messages
-	Delivered atomic.Int64 // messages, counted for each subscriber
+	Scripts atomic.Int64 // that nodes ran
 
 	mu     sync.Mutex
 	faults map[Fault]int64

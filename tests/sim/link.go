@@ -163,7 +163,6 @@ type response struct {
 
 // roundTrip does what the Redis client does: it sends a request and waits for the response.
 func (l *Link) roundTrip(ctx context.Context, req request) (resp response) {
-	l.cluster.stats.Calls.Add(1)
 	rng, networkRNG := l.source.next(), l.source.next()
 	if !l.client.HonorsContext {
 		ctx = context.Background()

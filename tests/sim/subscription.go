@@ -65,7 +65,6 @@ func (l *Link) Subscribe(ctx context.Context, channel string, ready func(), deli
 			return context.Cause(ctx)
 		case m := <-s.messages:
 			if travel(time.Until(m.arrivesAt)) {
-				l.cluster.stats.Delivered.Add(1)
 				deliver(m.payload)
 			}
 		}
@@ -114,7 +113,6 @@ func (n *Node) StrandSubscriptions() (disconnect func()) {
 
 // publishLocked implements PUBLISH.
 func (n *Node) publishLocked(channel, payload string) (receivers int) {
-	n.cluster.stats.Published.Add(1)
 	for _, s := range n.subscriptions {
 		if s.channel == channel {
 			s.sendLocked(payload)
