@@ -90,7 +90,7 @@ type graceRun struct {
 
 func newGraceRun(config sim.Config) *graceRun {
 	random := chooser{rand.New(rand.NewPCG(config.Seed, 2))}
-	config.MaxLatency = pick(random, ms, 10*ms)
+	config.MaxLatency = pick(random, ms, maxRoundTrip/2)
 	r := &graceRun{
 		random: random, network: sim.New(config, &sim.Stats{}), isCluster: random.chance(0.3),
 		result: newResult(), leases: map[string]*redlatch.Lease{}, replaced: map[*sim.Node]bool{},

@@ -15,8 +15,8 @@ import (
 	"github.com/redlatch/redlatch/tests/sim"
 )
 
-// maxPoolSize is how many dead connections the promise allows for.
-const maxPoolSize = 10
+// The promise allows for this many dead connections, and for round trips of this length.
+const maxPoolSize, maxRoundTrip = 10, 20 * ms
 
 // A graceProcess is the holder or the rival of a graceRun. It has default options.
 type graceProcess struct {
@@ -31,8 +31,8 @@ type graceProcess struct {
 	server        *sim.Node
 	runID         string
 	usedAt        time.Time
-	wasIdle       bool      // it has once gone without a reply for longer than the promise allows
-	periodMayLast time.Time // until when, by the documentation
+	wasIdle       bool      // before its latest server, it had no reply for longer than the promise allows
+	periodMayLast time.Time // the latest end that any documented period could have
 }
 
 // newProcess returns a process with a random kind of Redis client, whose pool is full.
@@ -87,29 +87,29 @@ func (p *graceProcess) recordReply(server *sim.Node, calls []core.Call, replies 
 	defer p.run.mu.Unlock()
 	if p.server != nil && identity.RunID != p.runID {
 		period := tuning.GracePeriod
-		if p.run.replaced[server] {
+		if p.run.replaced[server] && !p.run.isCluster {
 			period = tuning.MaxDemotionTime
 		} else if identity.PredecessorID != "" {
 			period = tuning.GracePeriodAfterGap
 		}
-		if end := now.Add(period + 20*ms); end.After(p.periodMayLast) { // NOSCRIPT can delay a period by a round trip
+		if end := now.Add(period + maxRoundTrip); end.After(p.periodMayLast) { // NOSCRIPT can delay its start
 			p.periodMayLast = end
 		}
-		p.wasIdle = p.wasIdle || now.Sub(p.usedAt) >= tuning.MaxRecoveryTime
+		p.wasIdle = now.Sub(p.usedAt) >= tuning.MaxRecoveryTime
 	}
 	p.server, p.runID, p.usedAt = server, identity.RunID, now
 }
 
-// leave moves the process to a new primary. The old one hangs for the given time yet. If it then answers pending calls
-// in time for them to count, the promise covers only a rival that ignores its grants.
-func (p *graceProcess) leave(successor *sim.Node, hang time.Duration) {
+// leave moves the process to a new primary, while the old one hangs for hangLeft more. The replies that it then sends
+// in time are outside the promise, so they are dropped, unless the rival already ignores that server's grants.
+func (p *graceProcess) leave(successor *sim.Node, hangLeft time.Duration) {
 	p.link.Move(successor)
 	p.link.DropConnections()
-	if hang <= 0 || hang > 3*second { // the default Timeout
+	if hangLeft <= 0 || hangLeft > 3*second { // the default Timeout
 		return
 	}
 	if p == p.run.rival && !p.run.isCluster {
-		time.Sleep(hang - time.Microsecond)
+		time.Sleep(hangLeft - time.Microsecond) // until just before it wakes
 		if p.hasUsedSince(successor, time.Time{}) {
 			return
 		}
