@@ -10,7 +10,7 @@ permissions:
 
 env:
   GOWORK: 'off' # go.work is for editors
-  REDLATCH_SERVERS: containers # the official images, except for most failovers; a missing server fails its tests, but two of the command's skip without root
+  REDLATCH_SERVERS: containers # the official images; a missing server fails its tests, but two of the command's skip without root
 
 jobs:
   lint:

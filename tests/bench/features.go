@@ -74,7 +74,6 @@ func (b *bench) compareFeatures(ctx context.Context, features []feature) string 
 	defer os.RemoveAll(dir)
 
 	build := exec.CommandContext(ctx, "go", "build", "-C", "../../cmd/redlatch", "-o", filepath.Join(dir, "redlatch"))
-	build.Env = append(os.Environ(), "CGO_ENABLED=0") // as in the packages
 	if err := runQuietly(build); err != nil {
 		b.recordFailure(err)
 		return ""

@@ -54,6 +54,7 @@ const (
 func main() {
 	runWorkerIfRequested()
 	log.SetFlags(log.Ltime)
+	os.Setenv("CGO_ENABLED", "0") // builds the command as in the packages, which the tests need not wait for
 
 	var names []string
 	for _, s := range sections {

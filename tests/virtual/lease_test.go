@@ -465,6 +465,7 @@ func TestNodeThatFailedTheAcquisitionIsRepairedAtTheNextExtension(t *testing.T) 
 }
 
 func TestLeaseSurvivesARollingRestartWhileOthersWait(t *testing.T) {
+	skipIfShort(t)
 	runKinds(t, quorumKinds, func(w *world, k kind) {
 		opts := redlatch.Options{Expiry: 6 * time.Second}
 		lease := w.lock(k.lock(w.newProcessWith(opts)))

@@ -74,7 +74,7 @@ func TestScriptsRunInOtherVersionsOfLua(t *testing.T) {
 			if _, err := exec.LookPath(program); err != nil && os.Getenv("CI") == "" {
 				t.Skip(err)
 			}
-			cmd := exec.CommandContext(t.Context(), os.Args[0], "-test.short", "-lua", program)
+			cmd := exec.CommandContext(t.Context(), os.Args[0], "-test.short", "-test.cpu=1", "-lua", program)
 			if output, err := cmd.CombinedOutput(); err != nil {
 				t.Errorf("go test ./virtual -short -lua %s: %v\n%s", program, err, output)
 			}

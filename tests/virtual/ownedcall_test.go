@@ -360,6 +360,7 @@ func (p *process) largeSet(size int) *owned.Set {
 
 // The reads are small requests with large replies, which together take longer than Timeout.
 func TestLargeSetWithDataIsRenewedOverASlowLink(t *testing.T) {
+	skipIfShort(t)
 	run(t, 1, func(w *world) {
 		data := make([]byte, 4000)
 		w.mustSucceed(errorOf(w.newProcess().largeSet(owned.MaxSetSize).TryAcquire(w.ctx, "alice", time.Minute, data)))
