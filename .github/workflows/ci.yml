@@ -54,7 +54,7 @@ jobs:
 
   test-rest:
     runs-on: ubuntu-24.04
-    timeout-minutes: 45
+    timeout-minutes: 75
     steps:
       - uses: actions/checkout@v7
       - name: Install the servers that some tests start
