@@ -72,12 +72,13 @@ func TestJobCompletesAfterItIsKilledAndRedisRestartsEmpty(t *testing.T) {
 	t.Parallel()
 	ctx, db, box := t.Context(), startWithOpenPeriods(t), newSandbox(t)
 	socket := filepath.Join(box.dir, "socket")
-	locks, client := connectLocks(t, socket)
+	_, client := connectLocks(t, socket)
 	startEmpty := func() {
 		box.start("redis-server", "--port", "0", "--unixsocket", socket, "--save", "")
 		box.await(func(ctx context.Context) error { return client.Ping(ctx).Err() })
 	}
 	startEmpty()
+	locks, _ := connectLocks(t, socket) // a provider that is older than the server would give it a grace period
 
 	child := exec.CommandContext(ctx, os.Args[0], "-test.run=^"+t.Name()+"$", "-test.timeout=1m")
 	child.Env = append(os.Environ(), "JOB_REDIS="+socket, "JOB_DATABASE="+db.Config().ConnString())
