@@ -74,16 +74,35 @@ func forEachClient(t *testing.T, test func(*testing.T, client)) {
 // already open, because opening one also makes waiters retry.
 func connectSubscribed(t *testing.T, c client, e endpoint) *redlatch.Provider {
 	t.Helper()
-	var subscribed atomic.Bool
+	var subscriptions atomic.Int64
 	opts := noPolling()
-	opts.Observer = func(event observe.Event) {
-		if event.Kind == observe.Subscribed {
-			subscribed.Store(true)
-		}
-	}
+	opts.Observer = countEvents(observe.Subscribed, &subscriptions)
 	p := c.connect(t, opts, e)
 
 	mustLock(t, p.Mutex(t.Name())).ReleaseRequested() // subscribes for as long as the lease is held
-	eventually(t, "the provider has subscribed", subscribed.Load)
+	eventually(t, "the provider has subscribed", func() bool { return subscriptions.Load() > 0 })
 	return p
+}
+
+// startQueuedWaiter calls Lock on a mutex of a new provider, and returns once the call has learned that it must wait.
+// Only then does it ride out an outage. awaitWaiters is not enough: it may see the entry before the reply has arrived.
+func (c client) startQueuedWaiter(t *testing.T, opts redlatch.Options, e endpoint, name string) *waiter {
+	t.Helper()
+	var waits atomic.Int64
+	opts.Observer = countEvents(observe.Waiting, &waits)
+	w := startWaiter(t, c.connect(t, &opts, e).Mutex(name))
+	eventually(t, "Lock of "+name+" is waiting", func() bool {
+		w.mustBeWaiting(t)
+		return waits.Load() > 0
+	})
+	return w
+}
+
+// countEvents returns an observer that counts the events of one kind.
+func countEvents(kind observe.Kind, count *atomic.Int64) func(observe.Event) {
+	return func(e observe.Event) {
+		if e.Kind == kind {
+			count.Add(1)
+		}
+	}
 }

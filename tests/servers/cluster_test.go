@@ -200,10 +200,7 @@ func TestLeasesSurviveKilledClusterPrimary(t *testing.T) {
 	for _, c := range clusterClients {
 		p := c.connect(t, frequentExtensions(), cluster.endpoint())
 		holders = append(holders, holdEveryKind(t, p, tag+c.name))
-
-		mutex := c.connect(t, nil, cluster.endpoint()).Mutex(tag + c.name + "/mutex")
-		waiters = append(waiters, startWaiter(t, mutex))
-		awaitWaiters(t, mutex, 1)
+		waiters = append(waiters, c.startQueuedWaiter(t, redlatch.Options{}, cluster.endpoint(), tag+c.name+"/mutex"))
 	}
 	replica.awaitReplicationFrom(t, primary)
 

@@ -4,12 +4,14 @@ import (
 	"context"
 	"errors"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/redlatch/redlatch"
 	"github.com/redlatch/redlatch/conformance/redistest"
 	"github.com/redlatch/redlatch/core"
+	"github.com/redlatch/redlatch/observe"
 )
 
 func TestHoldersStopBeforeAPromotedReplicaGrantsTheirLocks(t *testing.T) {
@@ -79,7 +81,9 @@ func redigoWithSpareConnections(primary *server) client {
 // raceRivalsAgainstHolders takes a lock of each kind on the first shard, and lets another process wait for each. The
 // failover must lose them all, and each lease must have ended by the time that its rival gets the lock.
 func raceRivalsAgainstHolders(t *testing.T, c client, e endpoint, failOver func()) {
+	var waits atomic.Int64
 	opts := &redlatch.Options{Expiry: time.Hour} // so that no lease ends for another reason
+	opts.Observer = countEvents(observe.Waiting, &waits)
 	holder, rival := c.connect(t, opts, e), c.connect(t, opts, e)
 
 	var rivals sync.WaitGroup
@@ -95,7 +99,7 @@ func raceRivalsAgainstHolders(t *testing.T, c client, e endpoint, failOver func(
 				t.Errorf("the rival's Lock of %s has returned %v, and the holder's cause is %v", name, err, cause)
 			}
 		})
-		awaitWaiters(t, lock, 1)
 	}
+	eventually(t, "every rival is waiting", func() bool { return waits.Load() == int64(len(lockKinds)) })
 	failOver()
 }

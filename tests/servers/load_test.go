@@ -37,11 +37,7 @@ type worker struct {
 func startLoad(t *testing.T, prefix string, clients []client, endpoints ...endpoint) *load {
 	t.Helper()
 	l := &load{}
-	countWaits := func(e observe.Event) {
-		if e.Kind == observe.Waiting {
-			l.waits.Add(1)
-		}
-	}
+	countWaits := countEvents(observe.Waiting, &l.waits)
 	for _, c := range clients {
 		l.addWorkers(t, c.connect(t, &redlatch.Options{Observer: countWaits}, endpoints...), c.name, prefix)
 	}

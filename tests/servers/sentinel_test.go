@@ -148,9 +148,7 @@ func TestLeasesAndWaitersSurviveSentinelFailover(t *testing.T) {
 			g.withOnlyFirstSentinel(t, func() {
 				for _, c := range exampleClients {
 					holders = append(holders, holdEveryKind(t, c.connect(t, frequentExtensions(), g.endpoint()), c.name))
-					mutex := c.connect(t, nil, g.endpoint()).Mutex(c.name + "/mutex")
-					waiters = append(waiters, startWaiter(t, mutex))
-					awaitWaiters(t, mutex, 1)
+					waiters = append(waiters, c.startQueuedWaiter(t, redlatch.Options{}, g.endpoint(), c.name+"/mutex"))
 				}
 			})
 			g.awaitReplicas(t)
@@ -204,9 +202,7 @@ func TestWaitersAndReleasesOutlastSentinelsThatForgetThePrimary(t *testing.T) {
 	var waiters []*waiter
 	for _, c := range exampleClients {
 		leases = append(leases, mustLock(t, c.connect(t, opts, g.endpoint()).Mutex(c.name)))
-		mutex := c.connect(t, opts, g.endpoint()).Mutex(c.name)
-		waiters = append(waiters, startWaiter(t, mutex))
-		awaitWaiters(t, mutex, 1)
+		waiters = append(waiters, c.startQueuedWaiter(t, *opts, g.endpoint(), c.name))
 	}
 
 	for _, s := range g.sentinels {

@@ -48,8 +48,7 @@ func TestLeasesAndWaitersSurviveRestartWithPersistence(t *testing.T) {
 		s := startServers(t, 1, &redistest.Config{AppendOnly: true})[0]
 		holder, other := c.connect(t, frequentExtensions(), s.endpoint()), c.connect(t, nil, s.endpoint())
 		leases := lockEachKind(t, holder, "held")
-		w := startWaiter(t, other.Mutex("held/mutex"))
-		awaitWaiters(t, holder.Mutex("held/mutex"), 1)
+		w := c.startQueuedWaiter(t, redlatch.Options{}, s.endpoint(), "held/mutex")
 
 		redistest.Do(t, s.Kill)
 		mustFailTemporarily(t, other.Mutex("free"), "node 0")
@@ -66,10 +65,8 @@ func TestHoldersStopBeforeACrashedServerGrantsAgain(t *testing.T) {
 	t.Parallel()
 	forEachClient(t, func(t *testing.T, c client) {
 		s := startServer(t)
-		holder, other := c.connect(t, nil, s.endpoint()), c.connect(t, nil, s.endpoint())
-		leases := lockEachKind(t, holder, "held")
-		w := startWaiter(t, other.Mutex("held/mutex"))
-		awaitWaiters(t, holder.Mutex("held/mutex"), 1)
+		leases := lockEachKind(t, c.connect(t, nil, s.endpoint()), "held")
+		w := c.startQueuedWaiter(t, redlatch.Options{}, s.endpoint(), "held/mutex")
 		time.Sleep(time.Second) // uptimes are in seconds, and the next server must be younger than the providers
 
 		redistest.Do(t, s.RestartEmpty)

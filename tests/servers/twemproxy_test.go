@@ -28,8 +28,7 @@ func TestWaitersSurviveRestartBehindTwemproxy(t *testing.T) {
 	}
 
 	lease := mustLock(t, newMutex("job"))
-	queued := startWaiter(t, newMutex("job"))
-	awaitWaiters(t, newMutex("job"), 1)
+	queued := redigoClient.startQueuedWaiter(t, redlatch.Options{}, e, "job")
 
 	redistest.Do(t, s.Kill)
 	mustFailTemporarily(t, newMutex("free"), "ERR")
