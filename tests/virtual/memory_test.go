@@ -164,7 +164,7 @@ func TestCallerMayReuseItsMemory(t *testing.T) {
 
 		"Combine": func(w *world, _ *process) {
 			log := &eventLog{w: w}
-			observers := []func(observe.Event){log.record}
+			observers := []func(observe.Event){log.events.Observe}
 			p := w.newProcessWith(redlatch.Options{Observer: observe.Combine(observers...)})
 			clear(observers)
 			w.wantFree(p.mutex())

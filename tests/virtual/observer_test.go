@@ -3,43 +3,31 @@ package virtual_test
 import (
 	"fmt"
 	"log/slog"
-	"slices"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
 	"github.com/redlatch/redlatch"
+	"github.com/redlatch/redlatch/internal/testkit/fake"
 	"github.com/redlatch/redlatch/observe"
 )
 
 // An eventLog records what an observer receives.
 type eventLog struct {
 	w      *world
-	mu     sync.Mutex
-	events []observe.Event
-}
-
-func (l *eventLog) record(e observe.Event) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.events = append(l.events, e)
+	events fake.Events
 }
 
 func (w *world) newObservedProcess(opts redlatch.Options) (*process, *eventLog) {
 	log := &eventLog{w: w}
-	opts.Observer = observe.Combine(opts.Observer, log.record)
+	opts.Observer = observe.Combine(opts.Observer, log.events.Observe)
 	return w.newProcessWith(opts), log
 }
 
 // of returns the events of the given kinds, once those that have been emitted so far are delivered.
 func (l *eventLog) of(kinds ...observe.Kind) []observe.Event {
 	time.Sleep(fewRoundTrips)
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return slices.DeleteFunc(slices.Clone(l.events), func(e observe.Event) bool {
-		return !slices.Contains(kinds, e.Kind)
-	})
+	return l.events.Of(kinds...)
 }
 
 // only returns the one event that there must be of the given kinds.
@@ -131,7 +119,7 @@ func TestCombinedObserversEachGetEveryEvent(t *testing.T) {
 	run(t, 1, func(w *world) {
 		first := &eventLog{w: w}
 		panics := func(observe.Event) { panic("a bug in an observer") }
-		p, last := w.newObservedProcess(redlatch.Options{Observer: observe.Combine(first.record, nil, panics)})
+		p, last := w.newObservedProcess(redlatch.Options{Observer: observe.Combine(first.events.Observe, nil, panics)})
 		w.wantFree(p.mutex())
 		wantEqual(w, "the first observer's events", first.story(), "acquired, released")
 		wantEqual(w, "the last observer's events", last.story(), "acquired, released")
