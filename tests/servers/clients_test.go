@@ -84,8 +84,8 @@ func connectSubscribed(t *testing.T, c client, e endpoint) *redlatch.Provider {
 	return p
 }
 
-// startQueuedWaiter calls Lock on a mutex of a new provider, and returns once the call has learned that it must wait.
-// Only then does it ride out an outage. awaitWaiters is not enough: it may see the entry before the reply has arrived.
+// startQueuedWaiter calls Lock on a mutex of a new provider, and returns at the call's Waiting event. Lock rides out an
+// outage only from then on, whereas awaitWaiters can return before the call has got the server's reply.
 func (c client) startQueuedWaiter(t *testing.T, opts redlatch.Options, e endpoint, name string) *waiter {
 	t.Helper()
 	var waits atomic.Int64

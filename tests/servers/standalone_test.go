@@ -49,9 +49,11 @@ func TestLeasesAndWaitersSurviveRestartWithPersistence(t *testing.T) {
 		holder, other := c.connect(t, frequentExtensions(), s.endpoint()), c.connect(t, nil, s.endpoint())
 		leases := lockEachKind(t, holder, "held")
 		w := c.startQueuedWaiter(t, redlatch.Options{}, s.endpoint(), "held/mutex")
+		mustBeRefused(t, other.Mutex("held/mutex")) // opens a connection for the crash to break
 
 		redistest.Do(t, s.Kill)
 		mustFailTemporarily(t, other.Mutex("free"), "node 0")
+		time.Sleep(time.Second) // so that extensions and polls meet the outage
 		redistest.Do(t, s.Restart)
 
 		awaitExtension(t, leases...)

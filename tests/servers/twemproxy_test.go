@@ -8,6 +8,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"testing"
+	"time"
 
 	"github.com/redlatch/redlatch"
 	"github.com/redlatch/redlatch/conformance/redistest"
@@ -44,6 +45,7 @@ func TestWaitersSurviveRestartBehindTwemproxy(t *testing.T) {
 			return nil
 		})
 	}()
+	time.Sleep(time.Second) // so that the holder, the waiters and the candidate meet the outage
 	redistest.Do(t, s.Restart)
 
 	awaitExtension(t, lease)
