@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/redlatch/redlatch/admin"
+	"github.com/redlatch/redlatch/cmd/redlatch/internal/scan"
 	"github.com/redlatch/redlatch/internal/backoff"
 	"github.com/redlatch/redlatch/owned"
 )
@@ -124,6 +125,9 @@ func (s *snapshot) printDetails(w io.Writer, withData bool) {
 
 	for i, waiter := range s.Waiters {
 		fmt.Fprintf(w, "  waiter %d\t%s, for %v", i+1, labelOf(waiter.Label), roughly(time.Since(waiter.Since)))
+		if s.Type == scan.RWMutex && !waiter.Shared {
+			fmt.Fprint(w, ", wants to write")
+		}
 		if waiter.Notified {
 			fmt.Fprint(w, ", has been notified")
 		}
