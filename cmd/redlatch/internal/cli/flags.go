@@ -43,10 +43,15 @@ func (*duration) Type() string { return "duration" }
 
 const environmentAnnotation = "environment"
 
-// allowEnvironment lets variables such as REDLATCH_RESTART_GUARD provide the defaults of the named flags.
+// variableFor returns the name of a flag's variable, such as REDLATCH_RESTART_GUARD.
+func variableFor(flagName string) string {
+	return "REDLATCH_" + strings.ToUpper(strings.ReplaceAll(flagName, "-", "_"))
+}
+
+// allowEnvironment lets variables provide the defaults of the named flags.
 func allowEnvironment(flags *pflag.FlagSet, names ...string) {
 	for _, name := range names {
-		variable := "REDLATCH_" + strings.ToUpper(strings.ReplaceAll(name, "-", "_"))
+		variable := variableFor(name)
 		flag := flags.Lookup(name)
 		flag.Usage += " [$" + variable + "]"
 		flag.Annotations = map[string][]string{environmentAnnotation: {variable}}

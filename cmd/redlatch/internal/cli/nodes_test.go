@@ -11,11 +11,20 @@ import (
 	"github.com/redlatch/redlatch/internal/testkit/want"
 )
 
+func writeNodesFile(t *testing.T, content string) (path string) {
+	t.Helper()
+	path = filepath.Join(t.TempDir(), "nodes")
+	want.NoError(t, os.WriteFile(path, []byte(content), 0o600))
+	return path
+}
+
 func readNodes(t *testing.T, content string) ([]string, error) {
 	t.Helper()
-	path := filepath.Join(t.TempDir(), "nodes")
-	want.NoError(t, os.WriteFile(path, []byte(content), 0o600))
-	return newApp().readNodesFile(t.Context(), path)
+	file, err := newApp().readNodesFile(t.Context(), writeNodesFile(t, content))
+	if err != nil {
+		return nil, err
+	}
+	return file.urls, nil
 }
 
 func TestUntidyNodesFileReadsLikeACleanOne(t *testing.T) {
@@ -31,6 +40,14 @@ func TestUntidyNodesFileReadsLikeACleanOne(t *testing.T) {
 		if got, err := readNodes(t, fmt.Sprintf(format, want[0], want[1])); err != nil || !slices.Equal(got, want) {
 			t.Errorf("for %q, got %q, %v; want %q", format, got, err, want)
 		}
+	}
+}
+
+func TestNodeIsNotTakenForASetting(t *testing.T) {
+	nodes := []string{"a?db=1", "a:1?db=1", "redis://:x=@a", "/run/a=b.sock", "prefix.example:1", "redis://prefix:1"}
+	got, err := readNodes(t, strings.Join(nodes, " # prefix=x\n"))
+	if err != nil || !slices.Equal(got, nodes) {
+		t.Errorf("got %q, %v; want %q", got, err, nodes)
 	}
 }
 
@@ -53,6 +70,30 @@ func TestMistakeInNodesFileIsNamedButNotQuoted(t *testing.T) {
 		"redis://:s3cret@a:1,redis://:s3cret@b:2":              "line 3: write one node per line without commas",
 		"redis://:s3cret@a:1redis://:s3cret@b:2":               "line 3: two nodes have run together",
 		"redis+sentinel://a:1?master_name=m&password=s3cret,x": "a comma in a password as %2C",
+
+		"password=s3cret":      "line 3: unknown setting; expected one of min-replicas, prefix, restart-guard, token-",
+		"s3cret==":             "line 3: unknown setting",
+		"Prefix=s3cret":        "line 3: unknown setting",
+		"timeout=1s":           "line 3: unknown setting",
+		"prefix=a\nprefix=a":   "line 4: prefix is already set",
+		"prefix= # s3cret":     "line 3: prefix has no value",
+		`prefix="s3cret"`:      "line 3: remove the quotes",
+		"prefix = ‘s3cret’":    "line 3: remove the quotes",
+		"min-replicas=s3cret":  "line 3: min-replicas is not a valid int",
+		"restart-guard=s3cret": "line 3: restart-guard is not a valid duration",
+		"min-replicas:1":       "line 3: write a setting as name=value",
+		"prefix s3cret":        "line 3: write a setting as name=value",
+		"/s3cret.sockprefix=a": "line 3: put each setting on a line of its own",
+		"s3cret:1 prefix=a":    "line 3: put each setting on a line of its own",
+
+		"prefix==s3cret":              "line 3: there is more than a value",
+		"prefix=a s3cret":             "line 3: there is more than a value",
+		"prefix=a#s3cret":             "line 3: there is more than a value",
+		"prefix=s3cret,":              "line 3: there is more than a value",
+		"prefix=s3cret;":              "line 3: there is more than a value",
+		"prefix=a:redis://:s3cret@b":  "line 3: there is more than a value",
+		"prefix=a:s3cret:6379":        "line 3: there is more than a value",
+		"prefix=s3cretmin-replicas=1": "line 3: there is more than a value",
 	} {
 		_, err := readNodes(t, "# nodes\r\nfirst:1\r\n"+line)
 		if err == nil || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "s3cret") {

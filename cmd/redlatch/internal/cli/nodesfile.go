@@ -7,33 +7,78 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/spf13/pflag"
+
+	"github.com/redlatch/redlatch"
 )
 
-// readNodesFile returns the nodes in a file that has one on each line, apart from blank lines and comments.
-func (a *app) readNodesFile(ctx context.Context, path string) ([]string, error) {
+// A nodesFile is the content of a file that has a node or a setting on each line, apart from blank lines and comments.
+type nodesFile struct {
+	urls     []string
+	settings *pflag.FlagSet // see sharedSettings
+}
+
+func (a *app) readNodesFile(ctx context.Context, path string) (*nodesFile, error) {
 	text, err := a.files.read(ctx, path)
 	if err != nil {
 		return nil, fmt.Errorf("cannot read the list of nodes: %w", err)
 	}
 
-	var urls []string
+	file := &nodesFile{settings: sharedSettings(&redlatch.Options{})}
 	for i, line := range strings.Split(text, "\n") {
-		words := strings.Fields(line)
-		if comment := slices.IndexFunc(words, startsComment); comment >= 0 {
-			words = words[:comment]
-		}
-		if len(words) == 0 {
-			continue
-		}
-		if err := checkIsOneNode(words); err != nil {
+		if err := file.addLine(line); err != nil {
 			return nil, fmt.Errorf("%s, line %d: %w", path, i+1, err)
 		}
-		urls = append(urls, words[0])
 	}
-	if len(urls) == 0 {
+	if len(file.urls) == 0 {
 		return nil, fmt.Errorf("%s lists no nodes", path)
 	}
-	return urls, nil
+	return file, nil
+}
+
+// addLine adds the node or the setting on a line. Its errors quote nothing, since any word may be a password.
+func (f *nodesFile) addLine(line string) error {
+	words := strings.Fields(line)
+	if comment := slices.IndexFunc(words, startsComment); comment >= 0 {
+		words = words[:comment]
+	}
+	if len(words) == 0 {
+		return nil
+	}
+
+	// A node can have an = only in its credentials, its path or its query.
+	name, value, hasEquals := strings.Cut(strings.Join(words, " "), "=")
+	if hasEquals && !strings.ContainsAny(name, ":/?") {
+		return f.addSetting(strings.TrimSpace(name), strings.TrimSpace(value))
+	}
+
+	if err := checkIsOneNode(words); err != nil {
+		return err
+	}
+	f.urls = append(f.urls, words[0])
+	return nil
+}
+
+func (f *nodesFile) addSetting(name, value string) error {
+	switch setting := f.settings.Lookup(name); {
+	case setting == nil:
+		return fmt.Errorf("unknown setting; expected one of %s", strings.Join(settingNames(), ", "))
+	case setting.Changed:
+		return fmt.Errorf("%s is already set on an earlier line", name)
+	case value == "": // a template's variable may have been unset
+		return fmt.Errorf("%s has no value; for the default, remove the line", name)
+	case outerQuote.MatchString(value):
+		return errors.New("remove the quotes")
+	case moreThanAValue.MatchString(value):
+		return errors.New("there is more than a value; write one setting per line, and put a space before a " +
+			"comment's #. If your prefix really looks like this, pass it to every command as --prefix")
+	case f.settings.Set(name, value) != nil: // that error quotes the value
+		return fmt.Errorf("%s is not a valid %s; write it as in restart-guard=1m or min-replicas=1",
+			name, setting.Value.Type())
+	default:
+		return nil
+	}
 }
 
 func startsComment(word string) bool { return strings.HasPrefix(word, "#") }
@@ -47,13 +92,29 @@ var (
 
 	// joinedNodes matches two URLs, or host:port and another node, as cat leaves them if a final newline is missing.
 	joinedNodes = regexp.MustCompile(`://.*(redis|valkey|unix)[a-z+]*://|^([\w+]+://)?[\w.-]+:\d+[\w.+-]+:[\d/][^@]*$`)
+
+	anyName = "(" + strings.Join(settingNames(), "|") + ")"
+
+	// anySetting matches the start of a setting, anywhere in a word.
+	anySetting = regexp.MustCompile(anyName + "=")
+
+	// moreThanAValue matches a separator or a comment in a value, or a node or a setting that has run into it. Any of
+	// these would pass for a part of the prefix, and this machine would get locks of its own.
+	moreThanAValue = regexp.MustCompile(`^=|[ ,;#]|://|:\d{4,5}$|` + anySetting.String())
+
+	// settingWithoutEquals matches the first word of a line such as min-replicas:1, which would pass for a node.
+	settingWithoutEquals = regexp.MustCompile(`^` + anyName + `(:|$)`)
 )
 
-// checkIsOneNode checks the words on a line of the file. Its errors quote nothing, since any word may be a password.
+// checkIsOneNode checks the words on a line that has no setting.
 func checkIsOneNode(words []string) error {
 	switch node := words[0]; {
 	case strings.HasPrefix(node, "//"): // it would pass for the path of a socket
 		return errors.New("comments start with #, not with slashes")
+	case settingWithoutEquals.MatchString(node):
+		return errors.New("write a setting as name=value; if this is a host, put redis:// before it")
+	case slices.ContainsFunc(words, anySetting.MatchString):
+		return errors.New("put each setting on a line of its own")
 	case outerQuote.MatchString(node):
 		return errors.New("remove the quotes, or percent-encode a quote in a password")
 	case strings.Contains(beforeHost.ReplaceAllString(node, ""), ","):

@@ -50,7 +50,8 @@ func (p placement) outerEntry() string {
 }
 
 // checkOuter fails if a nested command has fallen back on a default that the enclosing redlatch run does not use. If
-// the command has a flag, or its script has changed the variable, it differs on purpose.
+// the command has a flag, or its script has changed the variable, it differs on purpose. A script that has chosen
+// another file of nodes has also chosen the prefix in that file.
 //
 // Inheriting the settings would be no safer: a script would then lock one key when it is nested, and another when it
 // is not.
@@ -60,8 +61,9 @@ func (a *app) checkOuter(inner placement) error {
 		&outer.prefix, &outer.prefixDefault, &outer.nodes, &outer.nodesDefault)
 	isNested := err == nil
 
-	choosesPrefix := a.hasPrefixFlag || inner.prefixDefault != outer.prefixDefault
 	choosesNodes := len(a.nodeURLs) > 0 || inner.nodesDefault != outer.nodesDefault
+	choosesPrefix := a.settings.Changed("prefix") || inner.prefixDefault != outer.prefixDefault ||
+		(choosesNodes && a.isPrefixFromFile)
 
 	switch {
 	case isNested && !choosesPrefix && inner.prefix != outer.prefix:
