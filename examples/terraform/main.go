@@ -76,8 +76,12 @@ func (b *backend) lock(r *http.Request, body []byte) ([]byte, error) {
 	// Terraform reads the state next, so a delayed write of an earlier run must be rejected from now on.
 	err = b.store(r, record.Token)
 	if errors.Is(err, owned.ErrNotLocked) {
-		// The token is stale, and this run would get it again for as long as it holds the lock.
-		_ = b.stateLock(r).Release(r.Context(), lockID(body))
+		// The token is stale, and this run would get it again for as long as it holds the lock. So release the lock,
+		// unless a repeated request has already got a fresh token.
+		current, _ := b.stateLock(r).Renew(r.Context(), lockID(body), lockTTL)
+		if current.Token == record.Token {
+			_ = b.stateLock(r).Release(r.Context(), lockID(body))
+		}
 	}
 	return nil, err
 }

@@ -169,6 +169,17 @@ func TestLockWithAStaleTokenIsGivenUp(t *testing.T) {
 	promoted.want("POST", "?ID="+adaID, firstState, 200, "")
 }
 
+func TestDelayedRequestLeavesTheSameRunsNewerLockAlone(t *testing.T) {
+	a, b, _ := startReplicas(t)
+	a.client.AddHook(beforeStore(sync.OnceFunc(func() {
+		b.want("UNLOCK", "", "", 200, "")
+		b.want("LOCK", "", adaInfo, 200, "")
+	})))
+
+	a.want("LOCK", "", adaInfo, 409, "")
+	b.want("POST", "?ID="+adaID, firstState, 200, "")
+}
+
 // beforeStore is a go-redis hook that runs just before storeScript is sent.
 type beforeStore func()
 
