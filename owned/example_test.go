@@ -16,11 +16,11 @@ func ExampleLock_Acquire() {
 	defer cancel()
 
 	lock := locks.OwnedLock("deploy/prod")
-	record, err := lock.Acquire(ctx, "pipeline-4711", time.Hour, []byte("release 2.4"))
+	record, err := lock.Acquire(ctx, "pipeline-4711/web", time.Hour, []byte("release 2.4"))
 
 	var held *owned.HeldError
 	if errors.As(err, &held) && held.SameOwner { // an earlier try of this step has locked it, perhaps long ago
-		record, err = lock.Renew(ctx, "pipeline-4711", time.Hour)
+		record, err = lock.Renew(ctx, "pipeline-4711/web", time.Hour)
 	}
 
 	switch {
@@ -52,7 +52,7 @@ func ExampleAll() {
 // A later step, in another process, checks that the pipeline still has the lock and asks for more time.
 func ExampleLock_Renew() {
 	lock := locks.OwnedLock("deploy/prod")
-	record, err := lock.Renew(context.Background(), "pipeline-4711", time.Hour)
+	record, err := lock.Renew(context.Background(), "pipeline-4711/web", time.Hour)
 	if err != nil {
 		log.Fatal(err)
 	}
@@ -62,7 +62,7 @@ func ExampleLock_Renew() {
 // The last step releases the lock. If it has expired meanwhile, that is no reason to fail.
 func ExampleLock_Release() {
 	lock := locks.OwnedLock("deploy/prod")
-	err := lock.Release(context.Background(), "pipeline-4711")
+	err := lock.Release(context.Background(), "pipeline-4711/web")
 	if err != nil && !errors.Is(err, owned.ErrNotLocked) {
 		log.Fatal(err)
 	}

@@ -23,13 +23,17 @@ By default it does not wait. With --wait, it joins the same queue as redlatch
 run, and also waits for nodes that are down. It never waits for a lock that this
 owner holds.
 
+Jobs with the same owner share the lock, even the parallel jobs of one run. So
+do not unlock after exit code 73, because the job that took the lock may still
+be running.
+
 Exit codes:
 
     0   the lock was acquired
     73  this owner already holds the lock, and its TTL is unchanged
     75  another owner or process holds the lock`
 
-const lockExamples = `  export REDLATCH_OWNER=pipeline-4711
+const lockExamples = `  export REDLATCH_OWNER=pipeline-4711/web
   redlatch lock deploy/prod --ttl 30m --wait 10m
   redlatch renew deploy/prod --ttl 30m
   redlatch unlock deploy/prod`
@@ -72,7 +76,7 @@ type ownedFlags struct {
 }
 
 func (f *ownedFlags) addOwner(cmd *cobra.Command) {
-	cmd.Flags().StringVar(&f.owner, "owner", "", "who the lock belongs to; must be unique to the run")
+	cmd.Flags().StringVar(&f.owner, "owner", "", "who the lock belongs to; must name both the run and its job")
 	allowEnvironment(cmd.Flags(), "owner")
 }
 
