@@ -43,6 +43,9 @@ type Spec struct {
 	// FirstNodeOnly restricts the lock to the engine's first node.
 	FirstNodeOnly bool
 
+	// HasProvisionalTTL means that the lock is granted with a short TTL, which its holder replaces at once.
+	HasProvisionalTTL bool
+
 	// NoRepair means that a held lock is not restored on the nodes that lack it.
 	NoRepair bool
 

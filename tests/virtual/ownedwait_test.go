@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/redlatch/redlatch"
+	"github.com/redlatch/redlatch/internal/tuning"
 	"github.com/redlatch/redlatch/observe"
 	"github.com/redlatch/redlatch/owned"
 	"github.com/redlatch/redlatch/tests/sim"
@@ -242,6 +243,44 @@ func TestWaitingOwnerRidesOutAnOutage(t *testing.T) {
 
 		endOutage()
 		w.wantOwner(alice.acquired(2 * time.Second))
+	})
+}
+
+// The outage and the grace period together outlast the mutex's provisional TTL.
+// Checks docs/guarantees.md#processes-take-turns.
+func TestWaitingOwnersKeepTheirOrderThroughARestart(t *testing.T) {
+	runOn1And3(t, func(w *world) {
+		p := w.newProcess()
+		lease := w.lock(p.mutex())
+		var waiters []*ownerWaiter
+		for _, owner := range numberedNames("pipeline-", 6) {
+			waiters = append(waiters, w.waitAs(w.newProcess(), owner))
+		}
+
+		w.eachNode(func(n *node) { n.Crash(sim.KeepAll) })
+		time.Sleep(4 * timeout)
+		w.eachNode(func(n *node) { n.Restart(0) })
+		time.Sleep(2 * tuning.GracePeriod)
+
+		w.release(lease)
+		for _, next := range waiters {
+			w.mustSucceed(p.owned().Release(w.ctx, next.acquired(time.Second).Owner))
+		}
+	})
+}
+
+func TestOwnerThatCannotUseItsGrantLetsOthersThrough(t *testing.T) {
+	runOn1And3(t, func(w *world) {
+		lease, stuck := w.lock(w.newProcess().mutex()), w.newProcess()
+		first := w.waitAs(stuck, "alice")
+		defer first.cancel()
+		next := w.wait(w.newProcess().mutex())
+
+		stuck.inject("acquire", always, dropReply)
+		w.release(lease)
+		time.Sleep(expiry - time.Second)
+		w.wantWaiting(next)
+		w.release(next.granted(3 * timeout))
 	})
 }
 
