@@ -19,3 +19,21 @@ func TestNothingJoinsAnEngineThatHasBegunToClose(t *testing.T) {
 	_, err := newQueueSet(life).join(&caller{resource: r, ctx: context.Background()})
 	want.ErrorIs(t, err, errEngineClosed)
 }
+
+// Each of many owned releases is admitted in this way, so none may copy the held locks.
+func TestReleaseDuringShutdownIsAdmittedWithoutAllocating(t *testing.T) {
+	e := &Engine{life: newLifecycle()}
+	e.held = newHeldSet(e.life, func() Instant { return Instant{} }, false)
+	lock := &heldLock{}
+	e.held.add(lock)
+	defer e.held.remove(lock)
+	e.life.beginShutdown()
+
+	allocations := testing.AllocsPerRun(10, func() {
+		if !e.admitRelease() {
+			t.Fatal("the release was refused")
+		}
+		e.life.endUserWork()
+	})
+	want.Equal(t, "allocations", allocations, 0)
+}
