@@ -162,6 +162,65 @@ func TestHungShardDoesNotStopAnotherFromResendingChecks(t *testing.T) {
 	})
 }
 
+// A pooledNode has a client with some idle connections, none of which is ever returned. Only checks use them.
+type pooledNode struct {
+	*fake.Node
+	idle       int
+	otherDials atomic.Int64
+}
+
+func (n *pooledNode) Dials(string) int64 {
+	return int64(max(n.Count("check")-n.idle, 0)) + n.otherDials.Load()
+}
+
+// holdLease returns a lease whose first check is due after a second.
+func (n *pooledNode) holdLease(t *testing.T) *core.Lease {
+	n.On("acquire", fake.After(time.Microsecond, fake.Grant(fake.Token))) // so that the round trip is known
+	return fake.Lock(t, redlock.NewMutex(fake.NewEngine[core.Scripter](t, nil, n), "lock"))
+}
+
+func TestCheckIsResentQuicklyUntilTheClientDials(t *testing.T) {
+	for name, tt := range map[string]struct {
+		idle int
+		want []int // milliseconds
+	}{
+		"one idle connection":   {1, []int{1000, 1200, 2100, 3000}},
+		"four idle connections": {4, []int{1000, 1200, 1300, 1400, 1500, 2400, 3300}},
+		"no dial":               {100, []int{1000, 1200, 1300, 1400, 1500, 1600, 1700, 1800, 1900, 2000, 2100}},
+	} {
+		fake.Subtest(t, name, func(t *testing.T) {
+			node := &pooledNode{Node: fake.NewNode(), idle: tt.idle}
+			node.holdLease(t)
+			node.On("check", fake.Hang)
+			synctest.Sleep(3500 * ms)
+			want.Equal(t, "checks", node.Millis("check"), tt.want)
+		})
+	}
+}
+
+// The server restarts just after a check, and the dial comes just after a copy has taken the last dead connection.
+// Checks docs/guarantees.md#a-holder-stops-within-the-grace-period.
+func TestDialOfAnotherCallDoesNotCostAHolderTheGracePeriod(t *testing.T) {
+	const dead, roundTrips = 10, 60 * ms
+	fake.Run(t, func(t *testing.T) {
+		node := &pooledNode{Node: fake.NewNode(), idle: dead}
+		lease := node.holdLease(t)
+		node.On("check", func(c fake.Call) any {
+			if node.Count("check") > dead {
+				return fake.After(roundTrips, fake.Refuse)(c)
+			}
+			if node.Count("check") == dead {
+				node.otherDials.Add(1)
+			}
+			return fake.Hang(c)
+		})
+
+		synctest.Sleep(tuning.GracePeriod)
+		want.ErrorIs(t, context.Cause(lease.Context()), core.ErrLost)
+		want.Equal(t, "the last copy was delayed", node.Last("check").At > 2500*ms, true)
+	})
+}
+
 // Its copies would congest a slow link.
 func TestLargeBatchOfChecksIsNotResent(t *testing.T) {
 	const count = 500

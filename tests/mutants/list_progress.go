@@ -31,7 +31,7 @@ var outageMutants = breaking("a-lease-survives-an-outage", []mutant{
 	},
 	{
 		rule: "An extension is resent more often once its lease is at risk.",
-		file: "core/internal/transport/batch.go",
+		file: "core/internal/transport/resend.go",
 		from: "return tuning.MaxUrgentResendsInFlight",
 		to:   "return tuning.MaxResendsInFlight",
 		test: "tests/virtual/TestLeaseSurvivesAPoolOfDeadConnections",
@@ -112,7 +112,7 @@ var waiterMutants = breaking("a-free-lock-reaches-a-waiter", []mutant{
 	{
 		rule: "A waiter that cannot use its grant lets others through.",
 		file: "core/engine/delegate.go",
-		from: "time.Since(failingSince) > d.group.resource.timing.ttl",
+		from: "time.Since(failingSince) > d.group.resource.stuckAfter()",
 		to:   "time.Since(failingSince) > maxDuration",
 		test: "tests/virtual/TestWaiterThatCannotUseItsGrantLetsOthersThrough",
 	},
