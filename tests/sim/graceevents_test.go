@@ -39,6 +39,8 @@ var events = []event{
 	{"primaries that wake", (*graceRun).hangAndWake},
 	{"addresses that return", (*graceRun).moveAndReturn},
 	{"first replicas", (*graceRun).getFirstReplica},
+	{"stalls", (*graceRun).stall},
+	{"holders that leave last", (*graceRun).hangAndLetRivalLeaveFirst},
 }
 
 func (r *graceRun) causeEvent() {
@@ -76,21 +78,41 @@ func (r *graceRun) crashAndFailOver(o outage) {
 	r.moveTo(successor)
 }
 
-func (r *graceRun) failOverOnPurpose(o outage) { r.replaceLivePrimary(o.keep, 0) }
+func (r *graceRun) failOverOnPurpose(o outage) { r.replaceLivePrimary(o.keep, 0, r.anyDelay) }
 
 func (r *graceRun) hangAndWake(o outage) {
 	r.primary.Pause()
 	time.Sleep(o.length)
-	r.replaceLivePrimary(o.keep, r.random.between(0, pick(r.random, 5*second, 25*second)))
+	r.replaceLivePrimary(o.keep, r.random.between(0, pick(r.random, 5*second, 25*second)), r.anyDelay)
 }
 
-// replaceLivePrimary promotes a replica while the primary still runs, or hangs for the given time.
-func (r *graceRun) replaceLivePrimary(keep sim.Keep, hang time.Duration) {
+// hangAndLetRivalLeaveFirst is the case that needs the longer grace period. The holder's first check in the hang uses up
+// its copies, and its second is sent just before the holder leaves.
+func (r *graceRun) hangAndLetRivalLeaveFirst(outage) {
+	start := time.Now()
+	for !r.holder.hasUsedSince(r.primary, start) && time.Since(start) < tuning.CheckInterval {
+		time.Sleep(10 * ms) // so that the hang begins just after a check
+	}
+	r.primary.Pause()
+	time.Sleep(r.random.between(3*second, 3200*ms))
+	r.replaceLivePrimary(sim.KeepSaved, 10*second, func(p *graceProcess) time.Duration {
+		if p == r.holder {
+			return second
+		}
+		return 0
+	})
+}
+
+func (r *graceRun) anyDelay(*graceProcess) time.Duration { return pick(r.random, 0, second/2, second) }
+
+// replaceLivePrimary promotes a replica while the primary still runs, or hangs for the given time. Each process
+// leaves it after its delay.
+func (r *graceRun) replaceLivePrimary(keep sim.Keep, hang time.Duration, delayOf func(*graceProcess) time.Duration) {
 	old := r.primary
 	returnConnection := r.rival.link.Borrow()
 	r.primary = r.promoteReplica(keep)
 	for _, p := range r.processes() {
-		successor, delay := r.primary, pick(r.random, 0, second/2, second)
+		successor, delay := r.primary, delayOf(p)
 		if p == r.holder && p.hasTwoMethods && hang > 0 { // its checks would use up their copies on the hung server
 			delay = 0
 		}
@@ -142,6 +164,20 @@ func (r *graceRun) moveAndReturn(o outage) {
 }
 
 func (r *graceRun) getFirstReplica(outage) { r.primary.GetFirstReplica() }
+
+// stall lets the primary run one slow command. It loses nothing.
+func (r *graceRun) stall(o outage) {
+	for _, p := range r.processes() {
+		p.dials.Store(0)
+		p.dialsForChecks.Store(0)
+	}
+	r.primary.Pause()
+	time.Sleep(o.length)
+	for _, p := range r.processes() {
+		p.checkDials(o.length)
+	}
+	r.primary.Resume()
+}
 
 func (r *graceRun) processes() []*graceProcess { return []*graceProcess{r.holder, r.rival} }
 

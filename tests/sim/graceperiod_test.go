@@ -28,6 +28,8 @@ const (
 	countLost      = "leases lost"
 	countTakenOver = "lost locks granted to the rival"
 	countRefused   = "calls refused in a grace period"
+
+	countDialedInStall = "stalls in which a check dialed"
 )
 
 // Checks docs/guarantees.md#a-holder-stops-within-the-grace-period.
@@ -58,7 +60,7 @@ func TestGracePeriodKeepsItsPromise(t *testing.T) {
 	fmt.Printf("seeds %d to %d: %d failed; %.1f virtual hours in %v\n%v\n", *firstSeed, seed-1, failedRuns,
 		total.virtualTime.Hours(), time.Since(start).Round(second), total.outcomes)
 
-	expected := []string{countLost, countTakenOver, countRefused}
+	expected := []string{countLost, countTakenOver, countRefused, countDialedInStall}
 	for _, e := range events {
 		expected = append(expected, e.name)
 	}

@@ -24,10 +24,13 @@ var (
 )
 
 // A Link stands for a Redis client and the network between it and one node. It implements [core.Scripter],
-// [core.Pipeliner], [core.Subscriber] and [core.ReplicaWaiter], and is safe for concurrent use.
+// [core.Pipeliner], [core.Subscriber], [core.ReplicaWaiter] and [core.DialCounter], and is safe for concurrent use.
 type Link struct {
 	// OnReply, if not nil, is called with the server that has answered. Set it only before the first call.
 	OnReply func(server *Node, calls []core.Call, replies []any)
+
+	// OnDial, if not nil, is called when calls have found no idle connection. Set it only before the first call.
+	OnDial func(calls []core.Call)
 
 	cluster *Cluster
 	client  *Client
@@ -171,7 +174,7 @@ func (l *Link) roundTrip(ctx context.Context, req request) (resp response) {
 		return response{err: err}
 	}
 
-	conn, connected := l.getConnection()
+	conn, connected := l.getConnection(req.calls)
 	responses := make(chan response, 1)
 	if !l.client.Killed() {
 		go func() {
