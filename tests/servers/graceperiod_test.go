@@ -62,7 +62,7 @@ func TestHoldersStopBeforeTheSuccessorOfALivePrimaryGrantsTheirLocks(t *testing.
 }
 
 // redigoWithSpareConnections returns a client whose pool need not dial. redigo never hears of a failover, so a rival
-// that dials can reach the new primary long before the holder does; see docs/running.md#what-it-does-not-protect.
+// that dials can reach the new primary long before the holder does; see docs/running.md#is-your-setup-protected.
 func redigoWithSpareConnections(primary *server) client {
 	return client{redigoClient.name, func(t testing.TB, e endpoint) core.Scripter {
 		e.MaxIdle = 16

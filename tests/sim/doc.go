@@ -21,11 +21,31 @@
 //
 // The tests in assumptions_test.go break each assumption on purpose, to show that the checks notice.
 //
-// TestGracePeriodKeepsItsPromise is a second random simulation, in which servers do lose locks (graceperiod_test.go).
-//
 // To run more seeds than the default, use scripts/sim.sh. To repeat one run, and log its scripts and faults:
 //
 //	go test -C tests/sim -run 'TestSimulation$' -seed 17 -runs 1 -log sim.log
+//
+// # The grace period
+//
+// TestGracePeriodKeepsItsPromise is a second random simulation, in which servers do lose locks (graceperiod_test.go). It
+// checks docs/guarantees.md#a-holder-stops-within-the-grace-period. That promise holds under these conditions:
+//
+//   - Both processes have default options. The servers report their IDs, and the Redis user may run INFO.
+//   - The node, or on a Cluster the shard, has answered an attempt or a check of the rival in the last 30 s, and since
+//     any previous failover.
+//   - The holder is not paused. It can reach the new server from when the rival can, with round trips of up to 20 ms.
+//   - Holder and rival leave a replaced primary within a second of each other.
+//   - If that primary hangs, the calls that are pending there time out before it wakes. The holder may then leave it
+//     last only if its adapter has Route, it has no dead connections, and the successor is a promoted replica.
+//   - The holder's pool has at most ten connections that have died silently, for each result of Route. On a Cluster,
+//     rueidis and valkey-go may have none, because they resend on the same connection.
+//   - On a Cluster, the rival is over a second old, and has used the shard since any previous restart or first replica.
+//     Without Route, it first meets a restarted server in a range of slots that it has used. A promoted replica has
+//     had its copy of the data.
+//   - If an address returns to a former server, the rival has known the other one for 3 s.
+//   - A holder of over 32 leases has time to check them all. Larger batches of checks are not resent.
+//
+// Servers also stall without losing anything. A process whose adapter counts its dials must then open few connections.
 //
 // # Replay
 //
