@@ -145,6 +145,7 @@ func TestLockerRefusesAtOnceWhenRunIsTaken(t *testing.T) {
 
 		lock, err := winner.Lock(t.Context(), "report")
 		want.NoError(t, err)
+		synctest.Wait() // the winner announces itself in the background
 		wantRefusal("during the job")
 		want.NoError(t, lock.Unlock(t.Context()))
 		time.Sleep(29 * time.Minute)

@@ -1,0 +1,40 @@
+// Package schedule runs a scheduled job once, although several replicas start it. It is not a scheduler: every replica
+// calls [Once] when its own scheduler says that a run is due.
+//
+//	err := schedule.Once(ctx, locks.Mutex("digest"), 30*time.Minute, sendDigest)
+//
+// Replicas never start at quite the same time, and a short job may be over before the last one tries. So the winner
+// keeps the mutex until minHold after its call, even if the job ends or the process dies. The others stop as soon as
+// they see that. Until they do, they keep trying for up to minHold/2, which outlasts a restart or a failover.
+//
+// # Choosing minHold
+//
+// minHold must be at least 500 ms, and no longer than the time between two runs, or a year. A longer one tolerates more.
+// In return, a run can start up to minHold/2 late after an outage, and cannot be repeated by hand until the hold ends.
+//
+// Give every replica the same value: while a deployment changes it, a short job can run twice. The replicas may have
+// different values of Expiry.
+//
+// # The promise
+//
+// Each run starts on exactly one replica, with these exceptions. It can be repeated if:
+//
+//   - The replicas start minHold/2 or more apart. That includes the difference between their clocks, a process that
+//     is paused, and a schedule in local time on machines with different time zones.
+//   - The nodes lose their data before some replica has seen the winner, as when it starts only afterwards. One that
+//     has been waiting can need a second more to see it. Persistence prevents such a loss in a restart, and so does a
+//     RestartGuard of at least minHold; see docs/running.md#restarts-and-failovers in the repository.
+//
+// It is skipped, and the replicas get an error, if:
+//
+//   - An outage lasts for about minHold/2 into the run. A grace period or a RestartGuard counts as part of it.
+//   - The previous run goes on for another 5 s, or minHold/2 if that is less. A run whose process has crashed ends
+//     when its lock expires.
+//   - Something else holds the mutex for minHold/2.
+//
+// It is skipped without an error if an earlier run's hold lasts for minHold/2 into it. That happens if minHold is too
+// long for the schedule, and after an extra run by hand.
+//
+// No replica repeats a job that fails, or whose process dies. If every run counts, see
+// docs/fencing.md#a-job-that-must-complete in the repository.
+package schedule
