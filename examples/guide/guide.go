@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/redis/go-redis/v9"
+	"github.com/robfig/cron/v3"
 
 	"github.com/redlatch/redlatch"
 	"github.com/redlatch/redlatch/adapters/goredis"
@@ -18,6 +19,7 @@ import (
 	"github.com/redlatch/redlatch/election"
 	"github.com/redlatch/redlatch/observe"
 	"github.com/redlatch/redlatch/owned"
+	"github.com/redlatch/redlatch/schedule"
 )
 
 // Work stands for the application's code. It must stop when its context ends.
@@ -103,9 +105,9 @@ func endDeployment(ctx context.Context, locks *redlatch.Provider, runID string) 
 	return locks.OwnedLock("deploy/prod").Release(ctx, runID)
 }
 
-func runScheduler(ctx context.Context, locks *redlatch.Provider, schedule Work) error {
+func runScheduler(ctx context.Context, locks *redlatch.Provider, dispatch Work) error {
 	return election.Run(ctx, locks.Mutex("scheduler"), func(ctx context.Context, _ *redlatch.Lease) error {
-		if err := schedule(ctx); err != nil && !errors.Is(err, ctx.Err()) {
+		if err := dispatch(ctx); err != nil && !errors.Is(err, ctx.Err()) {
 			slog.Error("the scheduler failed", "error", err) // alert on this: a permanent error repeats forever
 			select {                                         // pauses before the next leader tries
 			case <-ctx.Done():
@@ -114,6 +116,15 @@ func runScheduler(ctx context.Context, locks *redlatch.Provider, schedule Work) 
 		}
 		return nil // steps down and campaigns again; an error would end Run
 	})
+}
+
+func scheduleDigest(ctx context.Context, jobs *cron.Cron, locks *redlatch.Provider, send Work) error {
+	_, err := jobs.AddFunc("CRON_TZ=UTC 0 * * * *", func() { // the same time zone on every replica
+		if err := schedule.Once(ctx, locks.Mutex("digest"), 10*time.Minute, send); err != nil {
+			slog.Error("the digest failed", "error", err)
+		}
+	})
+	return err
 }
 
 // runEvery runs the job once per period among all the replicas that call it, until ctx ends. A time.Ticker would
@@ -131,35 +142,10 @@ func runEvery(ctx context.Context, mutex *redlatch.Mutex, period time.Duration, 
 			slog.Warn("scheduled job skipped", "lock", mutex.Name(), "late", late)
 			continue
 		}
-		if err := runOncePerTick(ctx, mutex, period, job); err != nil {
+		if err := schedule.Once(ctx, mutex, period*3/4, job); err != nil {
 			slog.Error("scheduled job failed", "lock", mutex.Name(), "error", err)
 		}
 	}
-}
-
-// runOncePerTick is called by every replica at each tick of a schedule, and runs the job on one of them.
-func runOncePerTick(ctx context.Context, mutex *redlatch.Mutex, period time.Duration, job Work) error {
-	start := time.Now().Round(0) // uses the wall clock, which goes on while a machine is suspended
-
-	lock := redlatch.Within(mutex, 5*time.Second)                                   // outlasts split votes
-	lock = redlatch.Within(redlatch.WaitForReady(lock), min(period/8, time.Minute)) // outlasts a restart
-	lease, err := lock.Lock(ctx)
-	if errors.Is(err, redlatch.ErrNotAcquired) {
-		return nil // another replica has this tick
-	}
-	if err != nil {
-		return err
-	}
-
-	return lease.Run(ctx, func(ctx context.Context) error {
-		if time.Since(start) > period/8 {
-			return errors.New("this replica was paused, so another may have run the job")
-		}
-		if err := lease.HoldAtLeast(ctx, period/2); err != nil {
-			return err
-		}
-		return job(ctx)
-	})
 }
 
 func isRunning(ctx context.Context, mutex *redlatch.Mutex) (bool, error) {

@@ -17,6 +17,7 @@ import (
 	"github.com/redlatch/redlatch/internal/testkit/testenv"
 	"github.com/redlatch/redlatch/internal/testkit/want"
 	"github.com/redlatch/redlatch/redlatchtest"
+	"github.com/redlatch/redlatch/schedule"
 )
 
 func TestMain(m *testing.M) {
@@ -263,7 +264,7 @@ func TestJobIsNotRunningDuringTheRestOfItsMinimumHoldTime(t *testing.T) {
 
 		for _, period := range []time.Duration{10 * time.Second, 2 * time.Minute} { // holds below and above Expiry
 			wantRunning("before the job", false)
-			check(t, runOncePerTick(t.Context(), a.Mutex("digest"), period, func(context.Context) error {
+			check(t, schedule.Once(t.Context(), a.Mutex("digest"), period/2, func(context.Context) error {
 				wantRunning("during the job", true)
 				return nil
 			}))

@@ -14,6 +14,7 @@ import (
 	"github.com/redlatch/redlatch"
 	"github.com/redlatch/redlatch/conformance/redistest"
 	"github.com/redlatch/redlatch/redlatchtest"
+	"github.com/redlatch/redlatch/schedule"
 )
 
 func TestDigestIsSentOnceAnHour(t *testing.T) {
@@ -24,7 +25,7 @@ func TestDigestIsSentOnceAnHour(t *testing.T) {
 
 		for range 24 {
 			for range 3 { // replicas, whose clocks are a minute apart
-				if err := runOncePerTick(t.Context(), mutex, time.Hour, send); err != nil {
+				if err := schedule.Once(t.Context(), mutex, 10*time.Minute, send); err != nil {
 					t.Fatal(err)
 				}
 				time.Sleep(time.Minute)
