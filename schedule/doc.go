@@ -9,8 +9,9 @@
 //
 // # Choosing minHold
 //
-// minHold must be at least 500 ms, and no longer than the time between two runs, or a year. A longer one tolerates more.
-// In return, a run can start up to minHold/2 late after an outage, and cannot be repeated by hand until the hold ends.
+// minHold must be between 500 ms and one year, and no longer than the time between two runs. A longer one tolerates
+// later replicas and longer outages. In return, a run can start up to minHold/2 late, and the job cannot be run again
+// by hand until the hold ends.
 //
 // Give every replica the same value: while a deployment changes it, a short job can run twice. The replicas may have
 // different values of Expiry.
@@ -22,8 +23,9 @@
 //   - The replicas start minHold/2 or more apart. That includes the difference between their clocks, a process that
 //     is paused, and a schedule in local time on machines with different time zones.
 //   - The nodes lose their data before some replica has seen the winner, as when it starts only afterwards. One that
-//     has been waiting can need a second more to see it. Persistence prevents such a loss in a restart, and so does a
-//     RestartGuard of at least minHold; see docs/running.md#restarts-and-failovers in the repository.
+//     has been waiting can need a second more to see it. Persistence prevents such a loss in a restart. A RestartGuard
+//     of at least minHold makes it harmless, but a restart shortly before a run then skips it. See
+//     docs/running.md#restarts-and-failovers in the repository.
 //
 // It is skipped, and the replicas get an error, if:
 //

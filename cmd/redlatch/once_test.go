@@ -37,6 +37,15 @@ func TestOnceDoesNotWaitForTheWinner(t *testing.T) {
 	sh.run(`redlatch run --once 1h job -- echo ran`).expect(75, `held by "winner"`).without("ran\n")
 }
 
+func TestOnceWaitsForAHolderThatIsNoWinner(t *testing.T) {
+	sh := newShell(t, 1)
+	holder := sh.hold("--label operator job")
+	machine := sh.start(`redlatch run --once 1h job -- echo ran`)
+	machine.await(`waiting: `)
+	holder.finish().expect(0)
+	machine.wait().expect(0, "operator", "ran\n")
+}
+
 // -q and -E are for a run that another machine has, so they must not hide one that no machine has.
 func TestOnceReportsARunThatItGivesUp(t *testing.T) {
 	sh := newShell(t, 1)
