@@ -61,8 +61,8 @@ func (w readyWait) Lock(ctx context.Context) (*Lease, error) {
 // released earlier, the provider is closed or the process dies. d may be longer than the lock's Expiry.
 //
 // With TryLock, that makes a rate limit, as in "at most once an hour". With Lock or [Do], each caller would wait and
-// then run too. For a job that several replicas start on a schedule, follow docs/guide.md#run-a-scheduled-job-once in
-// the repository, because a bare TryLock skips the job after a restart.
+// then run too. For a job that several replicas start on a schedule, use package
+// [github.com/redlatch/redlatch/schedule], because a bare TryLock skips the job after a restart.
 //
 // Unless d is between 1 ms and one year, every operation returns [ErrInvalid].
 func HoldAtLeast(l Locker, d time.Duration) Locker {

@@ -1,6 +1,6 @@
 package main
 
-var scheduleMutants = breaking("a-minimum-hold-time-outlives-its-holder", []mutant{
+var scheduleMutants = breaking("a-scheduled-run-starts-once", []mutant{
 	{
 		rule: "A replica stops trying before the winner's hold can end.",
 		file: "schedule/schedule.go",

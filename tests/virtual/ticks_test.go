@@ -70,7 +70,7 @@ func (s *scheduledService) oneOf(choices ...time.Duration) time.Duration {
 
 // Use -seed for other plans.
 //
-// Checks docs/guarantees.md#a-minimum-hold-time-outlives-its-holder.
+// Checks docs/guarantees.md#a-scheduled-run-starts-once.
 func TestEachTickRunsOnce(t *testing.T) {
 	for replicas := 2; replicas <= 6; replicas++ {
 		runNamedOn1And3(t, fmt.Sprint(replicas, " replicas"), func(w *world) {
