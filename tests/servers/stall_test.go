@@ -21,6 +21,7 @@ import (
 	"github.com/redlatch/redlatch/adapters/goredis"
 	"github.com/redlatch/redlatch/adapters/rueidis"
 	"github.com/redlatch/redlatch/core"
+	"github.com/redlatch/redlatch/internal/backoff"
 	"github.com/redlatch/redlatch/internal/testkit/proxy"
 	"github.com/redlatch/redlatch/internal/testkit/want"
 	"github.com/redlatch/redlatch/tests/clients"
@@ -54,15 +55,27 @@ func TestQuietHolderOpensFewConnectionsInAStall(t *testing.T) {
 		return goredis.New(struct{ *redis.Client }{newGoRedis(t, &redis.Options{Addr: e.Addrs[0], DB: e.Database})})
 	}}
 
-	for database, c := range append([]client{wrapper}, allClients...) {
+	shared := client{"go-redis that the application is using", func(t testing.TB, e endpoint) core.Scripter {
+		const idle = 40 // enough for the commands that are sent during the stall
+		c := newGoRedis(t, &redis.Options{Addr: e.Addrs[0], DB: e.Database, PoolSize: idle, MinIdleConns: idle})
+		eventually(t, "the pool is filled", func() bool { return c.PoolStats().IdleConns == idle })
+		go func() {
+			for backoff.Sleep(t.Context(), 100*time.Millisecond) {
+				go c.Get(t.Context(), "key")
+			}
+		}()
+		return goredis.New(c)
+	}}
+
+	for database, c := range append([]client{wrapper, shared}, allClients...) {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
 			p := startProxy(t, s)
 			lease := holdQuietly(t, c.dial(t, endpoint{Addrs: []string{p.Addr()}, Database: database}))
 
-			// Two are usual. On a busy machine, a copy can be sent before the previous one has begun to dial.
-			if opened := stall(p, 3*time.Second); opened < 1 || opened > 6 {
-				t.Errorf("the holder has opened %d connections, want 1 to 6", opened)
+			// Three are usual. On a busy machine, a copy can be sent before the previous one has begun to dial.
+			if opened := stall(p, 3*time.Second); opened < 1 || opened > 7 {
+				t.Errorf("the holder has opened %d connections, want 1 to 7", opened)
 			}
 			mustRelease(t, lease)
 		})
@@ -185,10 +198,13 @@ func TestHolderGetsPastDeadConnectionsAfterAStallWithRueidisAndSentinel(t *testi
 	})
 	lease := holdQuietly(t, rueidis.New(c))
 
-	if opened := stall(m.holderProxy, 3*time.Second); opened < 5 {
-		t.Fatalf("the stall has opened only %d connections", opened)
-	}
-	eventually(t, "most of those are closed", func() bool { return m.holderProxy.Stats().Open < 8 })
+	// With a delay in place of a stall, the check is answered well before its copies are.
+	before := m.holderProxy.Stats()
+	m.holderProxy.Delay(1500 * time.Millisecond)
+	want.NoError(t, m.holderProxy.Await(testContext(t), func(s proxy.Stats) bool { return s.Accepted >= before.Accepted+8 }))
+	m.holderProxy.Delay(0)
+
+	eventually(t, "most of the new connections are closed", func() bool { return m.holderProxy.Stats().Open < before.Open+6 })
 	m.mustStopHolder(t, lease, 1)
 }
 
@@ -235,7 +251,19 @@ func (c *spillingClient) hangDials(count int) {
 	}
 }
 
-// In each case, the statistics of the pool for pipelines show room or a miss, although nothing is dialed.
+// The pool replaces each idle connection that a copy takes, and the next copy still gets a dead one.
+func TestHolderGetsPastDeadConnectionsWhileGoRedisDialsInAdvance(t *testing.T) {
+	t.Parallel()
+	const idle = 5
+	m := newSilentMove(t, startServer(t))
+	c := newGoRedis(t, &redis.Options{
+		Addr: m.holderProxy.Addr(), PipelinePoolSize: 20, PipelineMinIdleConns: idle, PoolFIFO: true,
+	})
+	eventually(t, "the pool is filled", func() bool { return c.PoolStats().PipelineStats.IdleConns == idle })
+	m.mustStopHolder(t, holdQuietly(t, goredis.New(c)), idle)
+}
+
+// Nothing is dialed, although the statistics of the pool for pipelines show room in each case, and misses in the last two.
 func TestHolderGetsPastDeadConnectionsOfTheMainPoolOfGoRedis(t *testing.T) {
 	t.Parallel()
 	const dead = 9
