@@ -25,6 +25,7 @@ type stallingServer struct {
 	scripts   atomic.Int32              // how many have been written to it
 
 	readErr error // if not nil, connections other than the first fail with it once they have written a script
+	dialErr error // if not nil, dials other than the first fail with it
 	dials   atomic.Int32
 }
 
@@ -49,9 +50,14 @@ func (s *stallingServer) stall(t *testing.T, length time.Duration) *adapter.Scri
 }
 
 func (s *stallingServer) dial(context.Context, string, *net.Dialer, *tls.Config) (net.Conn, error) {
+	isFirst := s.dials.Add(1) == 1
+	if !isFirst && s.dialErr != nil {
+		return nil, s.dialErr
+	}
+
 	clientEnd, serverEnd := net.Pipe()
 	conn := watchedConn{clientEnd, "EVAL", &s.scripts}
-	if isFirst := s.dials.Add(1) == 1; isFirst || s.readErr == nil {
+	if isFirst || s.readErr == nil {
 		go serveOnes(serverEnd, func() { time.Sleep(time.Until(*s.stallEnds.Load())) })
 		return conn, nil
 	}
@@ -119,6 +125,16 @@ func TestCallWhoseHandshakeTimesOutDoesNotStayOnADeadConnection(t *testing.T) {
 		took, err := evalWithTimeout(new(stallingServer).stall(t, time.Minute))
 		want.ErrorIs(t, err, context.DeadlineExceeded)
 		want.Equal(t, "its time", took, 3*time.Second)
+	})
+}
+
+// Its slot must be free for a copy that dials again, since the shared connection is probably dead.
+func TestCallWhoseDialTimesOutFailsAtOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		server := &stallingServer{dialErr: &net.OpError{Op: "dial", Err: context.DeadlineExceeded}}
+		took, err := evalWithTimeout(server.stall(t, time.Minute))
+		want.ErrorIs(t, err, server.dialErr)
+		want.Equal(t, "its time", took, 0)
 	})
 }
 
