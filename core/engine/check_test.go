@@ -184,8 +184,8 @@ func TestCheckIsResentQuicklyUntilTheClientDials(t *testing.T) {
 		idle int
 		want []int // milliseconds
 	}{
-		"one idle connection":   {1, []int{1000, 1200, 2100, 3000}},
-		"four idle connections": {4, []int{1000, 1200, 1300, 1400, 1500, 2400, 3300}},
+		"one idle connection":   {1, []int{1000, 1200, 2000, 2800}},
+		"four idle connections": {4, []int{1000, 1200, 1300, 1400, 1500, 2300, 3100}},
 		"no dial":               {100, []int{1000, 1200, 1300, 1400, 1500, 1600, 1700, 1800, 1900, 2000, 2100}},
 	} {
 		fake.Subtest(t, name, func(t *testing.T) {
@@ -201,7 +201,7 @@ func TestCheckIsResentQuicklyUntilTheClientDials(t *testing.T) {
 // The server restarts just after a check, and the dial comes just after a copy has taken the last dead connection.
 // Checks docs/guarantees.md#a-holder-stops-within-the-grace-period.
 func TestDialOfAnotherCallDoesNotCostAHolderTheGracePeriod(t *testing.T) {
-	const dead, roundTrips = 10, 60 * ms
+	const dead, roundTrips = 10, 160 * ms // eight of 20 ms: TCP, TLS, the handshake and NOSCRIPT
 	fake.Run(t, func(t *testing.T) {
 		node := &pooledNode{Node: fake.NewNode(), idle: dead}
 		lease := node.holdLease(t)

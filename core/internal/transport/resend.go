@@ -28,9 +28,9 @@ func (b *batch) dials() int64 {
 	return b.batcher.node.dials(b.calls[0].Keys[0])
 }
 
-// awaitsDialLocked reports whether the latest copy has got past the idle connections, and deserves more time. Another
-// copy would only dial too, and a slow server would get a burst of new connections from every process.
-func (b *batch) awaitsDialLocked(dials int64) bool {
+// isSlowedByDialLocked reports whether the latest copy has got past the idle connections, and deserves more time.
+// Another copy would only dial too, and a slow server would get a burst of new connections from every process.
+func (b *batch) isSlowedByDialLocked(dials int64) bool {
 	hasDialed := dials > b.dialsBefore
 	return hasDialed && time.Since(b.resentAt) < tuning.CheckRedialInterval
 }
