@@ -35,10 +35,10 @@
 //     any previous failover.
 //   - The holder is not paused. It can reach the new server from when the rival can, with round trips of up to 20 ms.
 //   - Holder and rival leave a replaced primary within a second of each other.
-//   - If that primary hangs, the calls that are pending there time out before it wakes. The holder may then leave it
-//     last only if its adapter has Route, it has no dead connections, and the successor is a promoted replica.
-//   - The holder's pool has at most ten connections that have died silently, for each result of Route. On a Cluster,
-//     rueidis and valkey-go may have none, because they resend on the same connection.
+//   - If that primary hangs, the calls that are pending there time out before it wakes. The holder may be the last
+//     to leave only if its adapter has Route, it has no dead connections, and the successor is a promoted replica.
+//   - The holder's pool has at most ten connections that have died silently, for each result of Route, and has room
+//     for one more. On a Cluster, rueidis and valkey-go may have none, because they resend on the same connection.
 //   - On a Cluster, the rival is over a second old, and has used the shard since any previous restart or first replica.
 //     Without Route, it first meets a restarted server in a range of slots that it has used. A promoted replica has
 //     had its copy of the data.
