@@ -90,19 +90,19 @@ func renderReport(ctx context.Context, locks *redlatch.Provider, render func(con
 	})
 }
 
-func beginDeployment(ctx context.Context, locks *redlatch.Provider, runID, commit string) error {
+func beginDeployment(ctx context.Context, locks *redlatch.Provider, jobID, commit string) error {
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Minute)
 	defer cancel()
 	lock := locks.OwnedLock("deploy/prod")
-	_, err := lock.Acquire(ctx, runID, time.Hour, []byte(commit))
+	_, err := lock.Acquire(ctx, jobID, time.Hour, []byte(commit))
 	if held, ok := errors.AsType[*owned.HeldError](err); ok && held.SameOwner { // this step is being retried
-		_, err = lock.Renew(ctx, runID, time.Hour)
+		_, err = lock.Renew(ctx, jobID, time.Hour)
 	}
 	return err
 }
 
-func endDeployment(ctx context.Context, locks *redlatch.Provider, runID string) error {
-	return locks.OwnedLock("deploy/prod").Release(ctx, runID)
+func endDeployment(ctx context.Context, locks *redlatch.Provider, jobID string) error {
+	return locks.OwnedLock("deploy/prod").Release(ctx, jobID)
 }
 
 func runScheduler(ctx context.Context, locks *redlatch.Provider, dispatch Work) error {
