@@ -22,20 +22,20 @@
 //
 //   - The replicas start minHold/2 or more apart. That includes the difference between their clocks, a process that
 //     is paused, and a schedule in local time on machines with different time zones.
-//   - The nodes lose their data before some replica has seen the winner, as when it starts only afterwards. One that
-//     has been waiting can need a second more to see it. Persistence prevents such a loss in a restart. A RestartGuard
+//   - The nodes lose their data before some replica has seen the winner, as when it starts only afterwards. A
+//     replica that is waiting looks about once a second. Persistence prevents such a loss in a restart. A RestartGuard
 //     of at least minHold makes it harmless, but a restart shortly before a run then skips it. See
 //     docs/running.md#restarts-and-failovers in the repository.
 //
 // It is skipped, and the replicas get an error, if:
 //
 //   - An outage lasts for about minHold/2 into the run. A grace period or a RestartGuard counts as part of it.
-//   - The previous run goes on for another 5 s, or minHold/2 if that is less. A run whose process has crashed ends
-//     when its lock expires.
-//   - Something else holds the mutex for minHold/2.
+//   - The previous run is still going when this one is due. A run whose process has crashed ends when its lock expires.
+//   - Something else holds the mutex for minHold/2. That can be the previous run's hold, if a hung node has delayed its
+//     release for half a period or more.
 //
 // It is skipped without an error if an earlier run's hold lasts for minHold/2 into it. That happens if minHold is too
-// long for the schedule, and after an extra run by hand.
+// long for the schedule, after an extra run by hand, and if the node hung as above from the very start of that run.
 //
 // No replica repeats a job that fails, or whose process dies. If every run counts, see
 // docs/fencing.md#a-job-that-must-complete in the repository.

@@ -18,8 +18,9 @@ const (
 	// pausesPerHold shortens the pauses for a short hold, so that about 25 attempts fit before the deadline.
 	pausesPerHold = 50
 
-	// previousRunWait is how long a replica waits for an earlier run to end. That run may be over already, with a
-	// release that an outage has delayed. A longer wait would tie up the callers of a job that overruns.
+	// previousRunWait is how long a replica waits after an outage for an earlier run to end. That run may be over
+	// already, with a release that the outage has delayed. Without an outage there is no wait, because it would occupy
+	// a slot in every replica's scheduler for as long as a job overruns.
 	previousRunWait = 5 * time.Second
 )
 
@@ -38,6 +39,7 @@ type run struct {
 func (r *run) claim(ctx context.Context) (*redlatch.Lease, error) {
 	var obstacle error      // why the latest attempt failed
 	busySince := time.Now() // the mutex has refused every attempt since then
+	sawOutage := false
 	for {
 		lease, err := r.try(ctx)
 		pause := r.maxPause
@@ -55,19 +57,19 @@ func (r *run) claim(ctx context.Context) (*redlatch.Lease, error) {
 
 			obstacle = errors.New(err.Error()) // ErrNotAcquired would say that another replica has the run
 			busyFor := time.Since(busySince)
-			if holder == earlierRun && busyFor >= previousRunWait {
-				return nil, fmt.Errorf("%w; stopped waiting for the previous run: %w", obstacle, context.DeadlineExceeded)
+			if holder == earlierRun && (!sawOutage || busyFor >= previousRunWait) {
+				return nil, fmt.Errorf("%w; the previous run has not ended in time: %w", obstacle, context.DeadlineExceeded)
 			}
 
 			// The holder is most often a winner that is about to announce itself, so the first pauses are short.
 			pause = min(max(busyFor, tuning.MinBackoff), r.maxPause)
 
-		case ready.IsOutage(err):
+		case ready.IsOutage(err), errors.Is(err, redlatch.ErrLost): // a node may restart between the grant and the hold
 			// Nodes that grant nothing, as in this replica's grace period, can still show the winner.
 			if r.identifyHolder(ctx) == thisRun {
 				return nil, r.resource.Wrap(redlatch.ErrNotAcquired)
 			}
-			obstacle, busySince = err, time.Now()
+			obstacle, busySince, sawOutage = err, time.Now(), true
 
 		case obstacle != nil && errors.Is(err, ctx.Err()):
 			// The attempt was cut short, so the one before it says more.

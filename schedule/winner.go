@@ -10,9 +10,8 @@ import (
 	"time"
 
 	"github.com/redlatch/redlatch"
-	"github.com/redlatch/redlatch/admin"
 	"github.com/redlatch/redlatch/core/engine"
-	"github.com/redlatch/redlatch/internal/ready"
+	"github.com/redlatch/redlatch/internal/backoff"
 	"github.com/redlatch/redlatch/redlock"
 )
 
@@ -35,18 +34,20 @@ const (
 	earlierRun                      // a job that is still running after its hold
 )
 
-// announce records on the nodes that the holder of lease is the winner. It returns when that is done or the lease has
-// ended, so the job need not wait for it. If it fails, the other replicas keep trying until they see the release.
+// announce records on the nodes that the holder of lease is the winner. It returns when a majority has that or the lease
+// has ended, so the job need not wait for it. Until then, the other replicas keep trying.
 func (r *run) announce(lease *redlatch.Lease) {
-	_, _ = ready.Wait(lease.Context(), func(ctx context.Context) ([]engine.Result, error) {
-		state, err := admin.Inspect(ctx, r.mutex) // for the lease's ID
-		if err != nil || !state.Held {
-			return nil, err
+	ctx, id := lease.Context(), engine.HolderID(lease)
+	for attempt := 0; ; attempt++ {
+		args := []string{id, engine.FormatMillis(max(time.Until(r.holdUntil), 0))}
+		results, _ := r.resource.Run(ctx, engine.RunRequest{Script: announceScript, Args: args, HeldKeysOnly: true})
+
+		reply, isAgreed := r.majorityReply(results)
+		isRecorded := isAgreed && engine.Status(reply) == engine.OK
+		if isRecorded || !backoff.Sleep(ctx, backoff.Delay(0, attempt)) {
+			return
 		}
-		holdLeft := max(time.Until(r.holdUntil), 0)
-		args := []string{state.Holders[0].ID, engine.FormatMillis(holdLeft)}
-		return r.resource.Run(ctx, engine.RunRequest{Script: announceScript, Args: args, HeldKeysOnly: true})
-	})
+	}
 }
 
 // identifyHolder returns the kind of holder that a majority of the nodes has. Fewer prove nothing, because a node that
@@ -54,18 +55,24 @@ func (r *run) announce(lease *redlatch.Lease) {
 func (r *run) identifyHolder(ctx context.Context) holderKind {
 	args := []string{"", engine.FormatMillis(max(time.Until(r.deadline), 0))}
 	request := engine.RunRequest{Script: holderScript, Args: args, HeldKeysOnly: true, ReadOnly: true}
-	results, err := r.resource.Run(ctx, request)
-	if err != nil {
-		return unknownHolder // the next attempt reports the failure
-	}
-
-	votes := map[holderKind]int{}
-	for _, result := range results {
-		reply, _ := result.Value.(int64) // a node that has failed counts for unknownHolder
-		kind := holderKind(reply)
-		if votes[kind]++; votes[kind] == r.resource.Quorum() {
-			return kind
-		}
+	results, _ := r.resource.Run(ctx, request) // the next attempt reports a failure
+	if reply, isAgreed := r.majorityReply(results); isAgreed {
+		return holderKind(reply)
 	}
 	return unknownHolder
+}
+
+// majorityReply returns the integer that a majority of the nodes has replied, or false if there is none.
+func (r *run) majorityReply(results []engine.Result) (reply int64, isAgreed bool) {
+	votes := map[int64]int{}
+	for _, result := range results {
+		reply, hasReplied := result.Value.(int64)
+		if !hasReplied {
+			continue
+		}
+		if votes[reply]++; votes[reply] == r.resource.Quorum() {
+			return reply, true
+		}
+	}
+	return 0, false
 }

@@ -39,8 +39,8 @@ var scheduleMutants = breaking("a-scheduled-run-starts-once", []mutant{
 	{
 		rule: "A hold on a minority of the nodes is not taken for the winner's.",
 		file: "schedule/winner.go",
-		from: "votes[kind] == r.resource.Quorum()",
-		to:   "kind == thisRun",
+		from: "votes[reply] == r.resource.Quorum()",
+		to:   "reply == 1",
 		test: "tests/virtual/TestClaimIgnoresAHoldOnAMinority",
 	},
 	{

@@ -73,6 +73,52 @@ func TestLoserStopsForAWinnerThatWasNeverAnnounced(t *testing.T) {
 	})
 }
 
+// A rival's grant is on the third node, so the winner needs both of the others.
+func TestWinnerAnnouncesItselfUntilAMajorityKnows(t *testing.T) {
+	run(t, 3, func(w *world) {
+		winner := w.newProcess()
+		w.nodes[2].do("SET", jobName, "rival", "PX", "5000")
+		winner.conns[1].inject("announce", once, failWith(errRefused))
+		lease := winner.win(jobHold)
+		time.Sleep(time.Second)
+
+		took, err := w.newProcess().wantNoRun(jobHold)
+		w.wantNoError(err)
+		wantBetween(w, "the loser's wait", took, 0, time.Second)
+		wantEqual(w, "announcements", winner.conns[1].calls("announce"), 2)
+		w.release(lease)
+	})
+}
+
+func TestLateAnnouncementDoesNotHideTheNextWinner(t *testing.T) {
+	run(t, 1, func(w *world) {
+		previous := w.newProcess()
+		w.release(previous.win(jobHold))
+		time.Sleep(jobHold)
+		lease := w.newProcess().win(jobHold)
+		w.replay(previous.sentCalls("announce"))
+
+		_, err := w.newProcess().claim(jobHold)
+		w.wantError(err, redlatch.ErrNotAcquired)
+		w.release(lease)
+	})
+}
+
+// The node runs the release late, and so keeps the lock for longer than the winner has announced.
+func TestClaimWaitsOutAHoldThatALateReleaseHasProlonged(t *testing.T) {
+	run(t, 1, func(w *world) {
+		const minHold, delay = 10 * time.Second, 2 * time.Second
+		previous := w.newProcess()
+		previous.inject("release", always, delayRequest(delay))
+		start := time.Now()
+		w.release(previous.win(minHold))
+		time.Sleep(minHold - time.Since(start))
+
+		took := timed(func() { w.release(w.newProcess().win(minHold)) })
+		wantBetween(w, "the wait", took, delay, 2*delay+time.Second)
+	})
+}
+
 // A loser that kept trying would repeat the run if the nodes then lost their data.
 func TestLoserStopsAfterAnOutageWhateverTheExpiry(t *testing.T) {
 	for name, winnersExpiry := range map[string]time.Duration{"short": 10 * time.Second, "long": jobHold * 3 / 2} {
@@ -153,7 +199,7 @@ func TestClaimIgnoresAHoldOnAMinority(t *testing.T) {
 	})
 }
 
-func TestClaimWaitsBrieflyForThePreviousRun(t *testing.T) {
+func TestClaimWaitsForThePreviousRunOnlyAfterAnOutage(t *testing.T) {
 	runOn1And3(t, func(w *world) {
 		previous := w.newProcess().win(jobHold)
 		time.Sleep(jobHold)
@@ -161,7 +207,13 @@ func TestClaimWaitsBrieflyForThePreviousRun(t *testing.T) {
 		took, err := w.newProcess().wantNoRun(jobHold)
 		w.wantError(err, redlatch.ErrNotRun, context.DeadlineExceeded)
 		w.wantMessage(err, "previous run", `held by "process-0"`)
-		wantBetween(w, "the wait", took, 5*time.Second, 6100*ms)
+		wantBetween(w, "the wait", took, 0, fewRoundTrips)
+
+		late := w.newProcess()
+		time.AfterFunc(time.Second, late.inject(anyScript, always, failWith(errRefused)))
+		took, err = late.wantNoRun(jobHold)
+		w.wantMessage(err, "previous run")
+		wantBetween(w, "the wait after an outage", took, 5*time.Second, 7100*ms)
 
 		// The release of the previous run can be the last to get through after an outage.
 		next := w.newProcess()
@@ -234,6 +286,15 @@ func TestClaimTriesAgainIfItsHoldFails(t *testing.T) {
 		time.AfterFunc(2*timeout, p.inject("extend", always, failWith(errRefused)))
 		w.release(p.win(jobHold))
 		wantBetween(w, "the rest of the hold", w.nodes[0].ttl(jobName), expiry, jobHold-2*timeout)
+	})
+}
+
+func TestClaimTriesAgainIfTheNodeForgetsItsGrant(t *testing.T) {
+	run(t, 1, func(w *world) {
+		p := w.newProcess()
+		p.inject("extend", once, before(w.nodes[0].restartEmpty))
+		took := timed(func() { w.release(p.win(jobHold)) })
+		wantBetween(w, "the wait, with the grace period", took, time.Second, jobHold/2)
 	})
 }
 
