@@ -34,8 +34,8 @@ const (
 	earlierRun                      // a job that is still running after its hold
 )
 
-// announce records on the nodes that the holder of lease is the winner. It returns when a majority has that or the lease
-// has ended, so the job need not wait for it. Until then, the other replicas keep trying.
+// announce records on the nodes that the holder of lease is the winner. It returns when a majority has that or the
+// lease has ended, so the job need not wait for it. Until then, the other replicas keep trying.
 func (r *run) announce(lease *redlatch.Lease) {
 	ctx, id := lease.Context(), engine.HolderID(lease)
 	for attempt := 0; ; attempt++ {

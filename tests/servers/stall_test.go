@@ -201,10 +201,10 @@ func TestHolderGetsPastDeadConnectionsAfterAStallWithRueidisAndSentinel(t *testi
 	// With a delay in place of a stall, the check is answered well before its copies are.
 	before := m.holderProxy.Stats()
 	m.holderProxy.Delay(1500 * time.Millisecond)
-	want.NoError(t, m.holderProxy.Await(testContext(t), func(s proxy.Stats) bool { return s.Accepted >= before.Accepted+8 }))
+	eventually(t, "the copies have dialed", func() bool { return m.holderProxy.Stats().Accepted >= before.Accepted+8 })
 	m.holderProxy.Delay(0)
 
-	eventually(t, "most of the new connections are closed", func() bool { return m.holderProxy.Stats().Open < before.Open+6 })
+	eventually(t, "most of those are closed", func() bool { return m.holderProxy.Stats().Open < before.Open+6 })
 	m.mustStopHolder(t, lease, 1)
 }
 
@@ -263,7 +263,8 @@ func TestHolderGetsPastDeadConnectionsWhileGoRedisDialsInAdvance(t *testing.T) {
 	m.mustStopHolder(t, holdQuietly(t, goredis.New(c)), idle)
 }
 
-// Nothing is dialed, although the statistics of the pool for pipelines show room in each case, and misses in the last two.
+// Nothing is dialed, although the statistics of the pool for pipelines show room in each case, and misses in the last
+// two.
 func TestHolderGetsPastDeadConnectionsOfTheMainPoolOfGoRedis(t *testing.T) {
 	t.Parallel()
 	const dead = 9

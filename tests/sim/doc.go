@@ -27,8 +27,8 @@
 //
 // # The grace period
 //
-// TestGracePeriodKeepsItsPromise is a second random simulation, in which servers do lose locks (graceperiod_test.go). It
-// checks docs/guarantees.md#a-holder-stops-within-the-grace-period. That promise holds under these conditions:
+// TestGracePeriodKeepsItsPromise is a second random simulation, in which servers do lose locks (graceperiod_test.go).
+// It checks docs/guarantees.md#a-holder-stops-within-the-grace-period. That promise holds under these conditions:
 //
 //   - Both processes have default options. The servers report their IDs, and the Redis user may run INFO.
 //   - The node, or on a Cluster the shard, has answered an attempt or a check of the rival in the last 30 s, and since

@@ -86,8 +86,8 @@ func (r *graceRun) hangAndWake(o outage) {
 	r.replaceLivePrimary(o.keep, r.random.between(0, pick(r.random, 5*second, 25*second)), r.anyDelay)
 }
 
-// hangAndLetRivalLeaveFirst is the case that needs the longer grace period. The holder's first check in the hang uses up
-// its copies, and its second is sent just before the holder leaves.
+// hangAndLetRivalLeaveFirst is the case that needs the longer grace period. The holder's first check in the hang uses
+// up its copies, and its second is sent just before the holder leaves.
 func (r *graceRun) hangAndLetRivalLeaveFirst(outage) {
 	start := time.Now()
 	for !r.holder.hasUsedSince(r.primary, start) && time.Since(start) < tuning.CheckInterval {

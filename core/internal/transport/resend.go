@@ -8,8 +8,8 @@ import (
 	"github.com/redlatch/redlatch/internal/tuning"
 )
 
-// This file decides when an unanswered batch is sent again. Its connection may have died silently, and so may every idle
-// one in the client's pool. Or the server may only be slow, and then each copy costs it a connection.
+// This file decides when an unanswered batch is sent again. Its connection may have died silently, and so may every
+// idle one in the client's pool. Or the server may only be slow, and then each copy costs it a connection.
 
 // isOverdueLocked reports whether the batch seems lost, rather than queued inside the client behind
 // earlier batches that are still being answered.
@@ -19,8 +19,8 @@ func (b *batch) isOverdueLocked() bool {
 	return overtaken || time.Since(q.lastAnswerAt) >= q.node.health.retransmissionTimeout()
 }
 
-// dials returns the client's count of dials for a batch of checks, and 0 for any other. It calls the adapter, so no mutex
-// may be held.
+// dials returns the client's count of dials for a batch of checks, and 0 for any other. It calls the adapter, so no
+// mutex may be held.
 func (b *batch) dials() int64 {
 	if !b.batcher.sendsChecks {
 		return 0
