@@ -44,7 +44,9 @@ func TestUntidyNodesFileReadsLikeACleanOne(t *testing.T) {
 }
 
 func TestNodeIsNotTakenForASetting(t *testing.T) {
-	nodes := []string{"a?db=1", "a:1?db=1", "redis://:x=@a", "/run/a=b.sock", "prefix.example:1", "redis://prefix:1"}
+	nodes := []string{
+		"a?db=1", "a:1?db=1", "redis://:x=@a", "redis://:prefix=@a", "/run/a=b.sock", "prefix.example:1", "redis://prefix:1",
+	}
 	got, err := readNodes(t, strings.Join(nodes, " # prefix=x\n"))
 	if err != nil || !slices.Equal(got, nodes) {
 		t.Errorf("got %q, %v; want %q", got, err, nodes)
@@ -79,6 +81,7 @@ func TestMistakeInNodesFileIsNamedButNotQuoted(t *testing.T) {
 		"prefix= # s3cret":     "line 3: prefix has no value",
 		`prefix="s3cret"`:      "line 3: remove the quotes",
 		"prefix = ‘s3cret’":    "line 3: remove the quotes",
+		"prefix=${s3cret}:":    "line 3: variables are not expanded",
 		"min-replicas=s3cret":  "line 3: min-replicas is not a valid int",
 		"restart-guard=s3cret": "line 3: restart-guard is not a valid duration",
 		"min-replicas:1":       "line 3: write a setting as name=value",
@@ -93,6 +96,7 @@ func TestMistakeInNodesFileIsNamedButNotQuoted(t *testing.T) {
 		"prefix=s3cret;":              "line 3: there is more than a value",
 		"prefix=a:redis://:s3cret@b":  "line 3: there is more than a value",
 		"prefix=a:s3cret:6379":        "line 3: there is more than a value",
+		"prefix=a:b:6379?x=s3cret":    "line 3: there is more than a value",
 		"prefix=s3cretmin-replicas=1": "line 3: there is more than a value",
 	} {
 		_, err := readNodes(t, "# nodes\r\nfirst:1\r\n"+line)

@@ -70,6 +70,8 @@ func (f *nodesFile) addSetting(name, value string) error {
 		return fmt.Errorf("%s has no value; for the default, remove the line", name)
 	case outerQuote.MatchString(value):
 		return errors.New("remove the quotes")
+	case shellVariable.MatchString(value):
+		return errors.New("variables are not expanded; write the value itself")
 	case moreThanAValue.MatchString(value):
 		return errors.New("there is more than a value; write one setting per line, and put a space before a " +
 			"comment's #. If your prefix really looks like this, pass it to every command as --prefix")
@@ -87,6 +89,9 @@ var (
 	// outerQuote matches a quote at either end of a word, including those that word processors insert.
 	outerQuote = regexp.MustCompile("^[\"'`„\\p{Pi}\\p{Pf}]|[\"'`\\p{Pi}\\p{Pf}]$")
 
+	// shellVariable matches the start of $NAME or ${NAME}, as in a line that was moved here from a script.
+	shellVariable = regexp.MustCompile(`\$[{A-Za-z_]`)
+
 	// beforeHost matches the scheme and the credentials of a URL that has them.
 	beforeHost = regexp.MustCompile(`^[\w+]+://[^/]*@`)
 
@@ -100,7 +105,7 @@ var (
 
 	// moreThanAValue matches a separator or a comment in a value, or a node or a setting that has run into it. Any of
 	// these would pass for a part of the prefix, and this machine would get locks of its own.
-	moreThanAValue = regexp.MustCompile(`^=|[ ,;#]|://|:\d{4,5}$|` + anySetting.String())
+	moreThanAValue = regexp.MustCompile(`^=|[ ,;#]|://|:\d{4,5}($|[/?])|` + anySetting.String())
 
 	// settingWithoutEquals matches the first word of a line such as min-replicas:1, which would pass for a node.
 	settingWithoutEquals = regexp.MustCompile(`^` + anyName + `(:|$)`)
@@ -108,16 +113,18 @@ var (
 
 // checkIsOneNode checks the words on a line that has no setting.
 func checkIsOneNode(words []string) error {
-	switch node := words[0]; {
+	node := words[0]
+	withoutCredentials := beforeHost.ReplaceAllString(node, "")
+	switch {
 	case strings.HasPrefix(node, "//"): // it would pass for the path of a socket
 		return errors.New("comments start with #, not with slashes")
 	case settingWithoutEquals.MatchString(node):
 		return errors.New("write a setting as name=value; if this is a host, put redis:// before it")
-	case slices.ContainsFunc(words, anySetting.MatchString):
+	case anySetting.MatchString(withoutCredentials), slices.ContainsFunc(words[1:], anySetting.MatchString):
 		return errors.New("put each setting on a line of its own")
 	case outerQuote.MatchString(node):
 		return errors.New("remove the quotes, or percent-encode a quote in a password")
-	case strings.Contains(beforeHost.ReplaceAllString(node, ""), ","):
+	case strings.Contains(withoutCredentials, ","):
 		return errors.New("write one node per line without commas, and a comma in a password as %2C")
 	case joinedNodes.MatchString(node):
 		return errors.New("two nodes have run together; put a line break between them")
