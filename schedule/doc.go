@@ -31,6 +31,7 @@
 //
 //   - An outage lasts for about minHold/2 into the run. A grace period or a RestartGuard counts as part of it.
 //   - The previous run is still going when this one is due. A run whose process has crashed ends when its lock expires.
+//     One that has finished during an outage ends up to 2 s after the outage does.
 //   - Something else holds the mutex for minHold/2. That can be the previous run's hold, if a hung node has delayed its
 //     release for half a period or more.
 //

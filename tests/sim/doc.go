@@ -42,7 +42,8 @@
 //   - On a Cluster, the rival is over a second old, and has used the shard since any previous restart or first replica.
 //     Without Route, it first meets a restarted server in a range of slots that it has used. A promoted replica has
 //     had its copy of the data.
-//   - If an address returns to a former server, the rival has known the other one for 3 s.
+//   - If an address returns to a former server, the rival has known the other one for 3 s. A failover that
+//     was rolled back is repeated no sooner than 20 s after the rival first met its server.
 //   - A holder of over 32 leases has time to check them all. Larger batches of checks are not resent.
 //
 // Servers also stall without losing anything. A process whose adapter counts its dials must then open few connections.
