@@ -167,10 +167,13 @@ type pooledNode struct {
 	*fake.Node
 	idle       int
 	otherDials atomic.Int64
+	isUnsure   bool // every other count is unknown
 }
 
-func (n *pooledNode) Dials(string) int64 {
-	return int64(max(n.Count("check")-n.idle, 0)) + n.otherDials.Load()
+func (n *pooledNode) Dials(string) (count int64, ok bool) {
+	checks := n.Count("check")
+	isUnknown := n.isUnsure && checks%2 == 0
+	return int64(max(checks-n.idle, 0)) + n.otherDials.Load(), !isUnknown
 }
 
 // holdLease returns a lease whose first check is due after a second.
@@ -180,16 +183,19 @@ func (n *pooledNode) holdLease(t *testing.T) *core.Lease {
 }
 
 func TestCheckIsResentQuicklyUntilTheClientDials(t *testing.T) {
+	allCopies := []int{1000, 1200, 1300, 1400, 1500, 1600, 1700, 1800, 1900, 2000, 2100}
 	for name, tt := range map[string]struct {
-		idle int
-		want []int // milliseconds
+		idle     int
+		isUnsure bool
+		want     []int // milliseconds
 	}{
-		"one idle connection":   {1, []int{1000, 1200, 2000, 2800}},
-		"four idle connections": {4, []int{1000, 1200, 1300, 1400, 1500, 2300, 3100}},
-		"no dial":               {100, []int{1000, 1200, 1300, 1400, 1500, 1600, 1700, 1800, 1900, 2000, 2100}},
+		"one idle connection":   {idle: 1, want: []int{1000, 1200, 2000, 2800}},
+		"four idle connections": {idle: 4, want: []int{1000, 1200, 1300, 1400, 1500, 2300, 3100}},
+		"no dial":               {idle: 100, want: allCopies},
+		"unknown counts":        {idle: 1, isUnsure: true, want: allCopies},
 	} {
 		fake.Subtest(t, name, func(t *testing.T) {
-			node := &pooledNode{Node: fake.NewNode(), idle: tt.idle}
+			node := &pooledNode{Node: fake.NewNode(), idle: tt.idle, isUnsure: tt.isUnsure}
 			node.holdLease(t)
 			node.On("check", fake.Hang)
 			synctest.Sleep(3500 * ms)

@@ -19,25 +19,31 @@ func (b *batch) isOverdueLocked() bool {
 	return overtaken || time.Since(q.lastAnswerAt) >= q.node.health.retransmissionTimeout()
 }
 
-// dials returns the client's count of dials for a batch of checks, and 0 for any other. It calls the adapter, so no
-// mutex may be held.
-func (b *batch) dials() int64 {
+// A dialCount is a result of [core.DialCounter].Dials.
+type dialCount struct {
+	count   int64
+	isKnown bool
+}
+
+// dials returns the client's count of dials, but only for a batch of checks. It calls the adapter, so no mutex may be
+// held.
+func (b *batch) dials() dialCount {
 	if !b.batcher.sendsChecks {
-		return 0
+		return dialCount{}
 	}
 	return b.batcher.node.dials(b.calls[0].Keys[0])
 }
 
 // isSlowedByDialLocked reports whether the latest copy has got past the idle connections, and deserves more time.
 // Another copy would only dial too, and a slow server would get a burst of new connections from every process.
-func (b *batch) isSlowedByDialLocked(dials int64) bool {
-	hasDialed := dials > b.dialsBefore
+func (b *batch) isSlowedByDialLocked(dials dialCount) bool {
+	hasDialed := dials.isKnown && b.dialsBefore.isKnown && dials.count > b.dialsBefore.count
 	return hasDialed && time.Since(b.resentAt) < tuning.CheckRedialInterval
 }
 
 // retransmitLocked sends another copy of the batch. Unlike TCP it does not back off, because each copy
 // may use up one more dead connection in the client's pool. The number of copies is bounded instead.
-func (b *batch) retransmitLocked(dials int64) {
+func (b *batch) retransmitLocked(dials dialCount) {
 	q := b.batcher
 	if !q.pipelined && !q.sendsChecks {
 		b.makeRoomLocked() // one shard may have hung, and calls to the others must not wait for it
