@@ -7,6 +7,7 @@ import (
 	"crypto/tls"
 	"io"
 	"net"
+	"net/http/httptrace"
 	"os/exec"
 	"runtime"
 	"runtime/pprof"
@@ -139,6 +140,31 @@ func TestProcessIsPausedJustAsAFullServerIsDialed(t *testing.T) {
 			t.Error(err)
 		}
 		time.Sleep(20 * time.Millisecond) // lets overdue timers fire
+	}
+	_, _, _ = adapter.New(client).PipelineAndWait(callCtx, []core.Call{script("return 1")}, 0, time.Second)
+
+	if refusals, handshakes := server.refusals.Load(), server.handshakes.Load(); refusals != 1 || handshakes != 1 {
+		t.Errorf("got %d refusals and %d handshakes, want one of each", refusals, handshakes)
+	}
+}
+
+// A starved process can take seconds from the dial to the handshake, while its timers go on.
+func TestConnectionToAFullServerIsSetUpSlowly(t *testing.T) {
+	server := newFullServer(t, 1)
+	callCtx, cancel := context.WithTimeout(ctx, time.Second)
+	defer cancel()
+	client := newClient(t, serverAddrs(t)[0], valkey.ClientOption{
+		PipelineMultiplex: -1,
+		DialCtxFn: func(ctx context.Context, addr string, dialer *net.Dialer, _ *tls.Config) (net.Conn, error) {
+			if trace := httptrace.ContextClientTrace(ctx); trace != nil {
+				trace.ConnectStart("tcp", addr) // as net.Dialer does if it gets the context
+			}
+			return server.dial(ctx, addr, dialer, nil)
+		},
+	})
+	server.onRefusal = func(int32) {
+		<-callCtx.Done()
+		time.Sleep(1500 * time.Millisecond)
 	}
 	_, _, _ = adapter.New(client).PipelineAndWait(callCtx, []core.Call{script("return 1")}, 0, time.Second)
 
