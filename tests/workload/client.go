@@ -87,29 +87,29 @@ type provider struct {
 	closed    atomic.Bool               // Shutdown or Close has succeeded
 
 	mu         sync.Mutex
-	functions  int       // how many are running under Do or election.Run
-	lastReturn time.Time // of such a function
+	running    int       // functions under Do or election.Run, and calls that change owned locks
+	lastReturn time.Time // of such work
 }
 
-// trackFunction records that a function is running under a lease, until done is called.
-func (p *provider) trackFunction() (done func()) {
+// trackWork records that work for which Close waits is running, until done is called.
+func (p *provider) trackWork() (done func()) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.functions++
+	p.running++
 
 	return func() {
 		p.mu.Lock()
 		defer p.mu.Unlock()
-		p.functions--
+		p.running--
 		p.lastReturn = time.Now()
 	}
 }
 
-// hasRunFunctionSince reports whether a function was running at t or later.
-func (p *provider) hasRunFunctionSince(t time.Time) bool {
+// hasRunWorkSince reports whether such work was running at t or later.
+func (p *provider) hasRunWorkSince(t time.Time) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.functions > 0 || !p.lastReturn.Before(t)
+	return p.running > 0 || !p.lastReturn.Before(t)
 }
 
 func (p *provider) markDraining() {
@@ -162,8 +162,8 @@ func (w *worker) closeProvider(p *provider) {
 	c := w.newCall(context.Background(), "Close", p)
 	err := p.Close()
 
-	// Close may report a timeout only if a function has outlasted it. checkError rejects one if c has no deadline.
-	if deadline := c.start.Add(w.config.Options.Timeout); p.hasRunFunctionSince(deadline) {
+	// Close may report a timeout only if some work has outlasted it. checkError rejects one if c has no deadline.
+	if deadline := c.start.Add(w.config.Options.Timeout); p.hasRunWorkSince(deadline) {
 		c.deadline = deadline
 	}
 	c.checkError(err, redlatch.ErrLost, redlatch.ErrNotReleased)

@@ -156,7 +156,7 @@ func (w *worker) do(ctx context.Context, c *call, locker redlatch.Locker, a *acq
 	c.waits = true
 	recorder := &leaseRecorder{Locker: locker}
 	err := redlatch.Do(c.ctx, recorder, func(fnCtx context.Context) error {
-		defer c.provider.trackFunction()()
+		defer c.provider.trackWork()()
 		c.checkAcquired(nil, a)
 		h = w.beginHold(recorder.lease, fnCtx, a)
 		h.work(ctx)
@@ -199,7 +199,7 @@ func (w *worker) lead(ctx context.Context) {
 
 	var h *hold
 	err := election.Run(candidacy, l.Locker, func(termCtx context.Context, lease *redlatch.Lease) error {
-		defer c.provider.trackFunction()()
+		defer c.provider.trackWork()()
 		w.count(countTerms)
 		h = w.beginHold(lease, termCtx, a)
 		h.work(ctx)
