@@ -82,6 +82,7 @@ func TestMistakeInNodesFileIsNamedButNotQuoted(t *testing.T) {
 		`prefix="s3cret"`:      "line 3: remove the quotes",
 		"prefix = ‘s3cret’":    "line 3: remove the quotes",
 		"prefix=${s3cret}:":    "line 3: variables are not expanded",
+		"prefix=$(s3cret):":    "line 3: variables are not expanded",
 		"min-replicas=s3cret":  "line 3: min-replicas is not a valid int",
 		"restart-guard=s3cret": "line 3: restart-guard is not a valid duration",
 		"min-replicas:1":       "line 3: write a setting as name=value",

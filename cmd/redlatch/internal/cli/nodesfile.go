@@ -60,6 +60,8 @@ func (f *nodesFile) addLine(line string) error {
 	return nil
 }
 
+const unusualPrefixAdvice = "If your prefix really looks like this, pass it to every command as --prefix"
+
 func (f *nodesFile) addSetting(name, value string) error {
 	switch setting := f.settings.Lookup(name); {
 	case setting == nil:
@@ -71,10 +73,10 @@ func (f *nodesFile) addSetting(name, value string) error {
 	case outerQuote.MatchString(value):
 		return errors.New("remove the quotes")
 	case shellVariable.MatchString(value):
-		return errors.New("variables are not expanded; write the value itself")
+		return errors.New("variables are not expanded; write the value itself. " + unusualPrefixAdvice)
 	case moreThanAValue.MatchString(value):
 		return errors.New("there is more than a value; write one setting per line, and put a space before a " +
-			"comment's #. If your prefix really looks like this, pass it to every command as --prefix")
+			"comment's #. " + unusualPrefixAdvice)
 	case f.settings.Set(name, value) != nil: // that error quotes the value
 		return fmt.Errorf("%s is not a valid %s; write it as in restart-guard=1m or min-replicas=1",
 			name, setting.Value.Type())
@@ -89,8 +91,8 @@ var (
 	// outerQuote matches a quote at either end of a word, including those that word processors insert.
 	outerQuote = regexp.MustCompile("^[\"'`„\\p{Pi}\\p{Pf}]|[\"'`\\p{Pi}\\p{Pf}]$")
 
-	// shellVariable matches the start of $NAME or ${NAME}, as in a line that was moved here from a script.
-	shellVariable = regexp.MustCompile(`\$[{A-Za-z_]`)
+	// shellVariable matches the start of a variable or a command substitution, as in a line from a script.
+	shellVariable = regexp.MustCompile("\\$[{(A-Za-z_]|`")
 
 	// beforeHost matches the scheme and the credentials of a URL that has them.
 	beforeHost = regexp.MustCompile(`^[\w+]+://[^/]*@`)
