@@ -7,6 +7,7 @@ import (
 	"crypto/tls"
 	"io"
 	"net"
+	"net/http/httptrace"
 	"os"
 	"strings"
 	"sync/atomic"
@@ -26,9 +27,10 @@ type stallingServer struct {
 	stallEnds atomic.Pointer[time.Time] // it does not reply before then
 	scripts   atomic.Int32              // how many have been written to it
 
-	readErr error // if not nil, connections other than the first fail with it once they have written a script
-	dialErr error // if not nil, dials other than the first fail with it
-	dials   atomic.Int32
+	readErr    error // if not nil, connections other than the first fail with it once they have written a script
+	dialErr    error // if not nil, dials other than the first fail with it
+	hangsInTLS bool  // they connect, and then wait for their context, as tls.Dialer does
+	dials      atomic.Int32
 }
 
 // stall returns an adapter whose shared connection has an overdue call, because the server has begun to stall. Its
@@ -51,10 +53,15 @@ func (s *stallingServer) stall(t *testing.T, length time.Duration) *adapter.Scri
 	return scripter
 }
 
-func (s *stallingServer) dial(context.Context, string, *net.Dialer, *tls.Config) (net.Conn, error) {
+func (s *stallingServer) dial(ctx context.Context, addr string, _ *net.Dialer, _ *tls.Config) (net.Conn, error) {
 	isFirst := s.dials.Add(1) == 1
 	if !isFirst && s.dialErr != nil {
 		return nil, s.dialErr
+	}
+	if !isFirst && s.hangsInTLS {
+		httptrace.ContextClientTrace(ctx).ConnectStart("tcp", addr)
+		<-ctx.Done()
+		return nil, ctx.Err()
 	}
 
 	clientEnd, serverEnd := net.Pipe()
@@ -137,6 +144,15 @@ func TestCallWhoseDialTimesOutFailsAtOnce(t *testing.T) {
 		took, err := evalWithTimeout(server.stall(t, time.Minute))
 		want.ErrorIs(t, err, server.dialErr)
 		want.Equal(t, "its time", took, 0)
+	})
+}
+
+// Each check has four copies, and only ten may be in flight. So they must end before the next check but one begins.
+func TestCallEndsSoonIfItsTLSHandshakeHangs(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		took, err := evalWithTimeout((&stallingServer{hangsInTLS: true}).stall(t, time.Minute))
+		want.ErrorIs(t, err, context.Canceled)
+		want.Equal(t, "its time", took, 6*time.Second)
 	})
 }
 
