@@ -34,6 +34,7 @@
 //   - The node, or on a Cluster the shard, has answered an attempt or a check of the rival in the last 30 s, and since
 //     any previous failover.
 //   - The holder is not paused. It can reach the new server from when the rival can, with round trips of up to 20 ms.
+//     So the server does not stall during the period.
 //   - Holder and rival leave a replaced primary within a second of each other.
 //   - If that primary hangs, the calls that are pending there time out before it wakes. The holder may be the last
 //     to leave only if its adapter has Route, it has no dead connections, and the successor is a promoted replica.

@@ -167,6 +167,7 @@ func (r *graceRun) getFirstReplica(outage) { r.primary.GetFirstReplica() }
 
 // stall lets the primary run one slow command. It loses nothing.
 func (r *graceRun) stall(o outage) {
+	time.Sleep(tuning.GracePeriodAfterGap) // a stall could use up the period of an earlier event
 	for _, p := range r.processes() {
 		p.dials.Store(0)
 		p.dialsForChecks.Store(0)
